@@ -1,11 +1,14 @@
 //! `quorate csr` and `quorate ca`: certificate requests and certificates that a quorum signs.
 
+mod crl;
 mod list;
+mod logged;
 mod records;
 mod revocation;
 
+pub use crl::CaCrl;
 pub use list::CaList;
-pub use revocation::{CaCrl, CaRevoke};
+pub use revocation::CaRevoke;
 
 use super::warn_of_suspects;
 use crate::{
@@ -105,7 +108,7 @@ pub(crate) async fn ca(cx: &Context, command: &Ca) -> Result<Option<Report>, Fai
         Ca::Issue(args) => Box::pin(issue(cx, args)).await.map(|()| None),
         Ca::List(args) => Ok(Some(Box::pin(list::run(cx, args)).await?.report())),
         Ca::Revoke(args) => Box::pin(revocation::revoke(cx, args)).await.map(Some),
-        Ca::Crl(args) => Box::pin(revocation::crl(cx, args)).await.map(|()| None),
+        Ca::Crl(args) => Box::pin(crl::run(cx, args)).await.map(|()| None),
     }
 }
 
@@ -152,11 +155,12 @@ async fn root(cx: &Context, args: &CaRoot) -> Result<(), Failure> {
     if let Some(old) = old {
         let mut renewal = Renewal::new(args.days);
         renewal.keeps_serial = args.keep_serial;
+        // The root has a past, which new records would not hold. So none are begun.
+        let records = Records::find(cx, &args.place, client, key)?;
+        let records = records.exist().await?.then_some(records);
         let certificate = client.renew_root(key, &old, &renewal, context).await?;
         warn_of_presignatures(client, key).await;
-        // The root has a past, which new records would not hold. So none are begun.
-        let records = Some(Records::find(cx, &args.place, key)?).filter(Records::exist);
-        return signer.hand_out(cx, &certificate, records);
+        return signer.hand_out(cx, &certificate, records).await;
     }
     if key.verified().order().import().is_some() {
         eprintln!(
@@ -169,11 +173,13 @@ async fn root(cx: &Context, args: &CaRoot) -> Result<(), Failure> {
     profile.days = args.days;
     profile.path_length = args.path_length;
     profile.permitted_domains.clone_from(&args.permit);
-    let records = Records::for_issuing(cx, &args.place, key)?;
+    let records = Records::for_issuing(cx, &args.place, client, key).await?;
     let certificate = client.self_signed_certificate(key, &profile, context).await?;
-    records.iter().try_for_each(Records::mark_origin)?;
+    if let Some(records) = &records {
+        records.mark_origin().await?;
+    }
     warn_of_presignatures(client, key).await;
-    signer.hand_out(cx, &certificate, records)
+    signer.hand_out(cx, &certificate, records).await
 }
 
 /// Warns if nodes keep presignatures of an authority's key. An unknown state gives no warning.
@@ -235,10 +241,10 @@ async fn issue(cx: &Context, args: &CaIssue) -> Result<(), Failure> {
     let signer = Signer::open(cx, &args.signing).await?;
     let Signer { client, key, context, .. } = &signer;
     profile.crl_urls.clone_from(&args.crl_url);
-    let records = Records::for_issuing(cx, &args.place, key)?;
+    let records = Records::for_issuing(cx, &args.place, client, key).await?;
     let certificate =
         client.issue_certificate(key, &authority, &request, &profile, context).await?;
-    signer.hand_out(cx, &certificate, records)
+    signer.hand_out(cx, &certificate, records).await
 }
 
 fn profile(holder: &Holder) -> Result<Profile, Failure> {
@@ -286,13 +292,15 @@ impl Signer {
     }
 
     /// Records a certificate first: a crash may leave one that nobody has, but none off the record.
-    fn hand_out(
+    async fn hand_out(
         self,
         cx: &Context,
         certificate: &Document,
         records: Option<Records>,
     ) -> Result<(), Failure> {
-        records.map_or(Ok(()), |records| records.add(certificate))?;
+        if let Some(records) = records {
+            records.add(certificate).await?;
+        }
         let serial = serial_text(&Summary::parse(certificate.der())?.serial);
         self.write(cx, certificate, json!({ "serial": serial }))
     }

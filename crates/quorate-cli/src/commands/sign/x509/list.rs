@@ -10,7 +10,7 @@ use crate::{
     time::{now, seconds},
 };
 use clap::Args;
-use quorate_client::Millis;
+use quorate_client::{Millis, x509::Summary};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -33,25 +33,26 @@ pub struct CaList {
 }
 
 pub(super) async fn run(cx: &Context, args: &CaList) -> Result<Listing, Failure> {
-    let key = key(&cx.client()?, &args.key, args.key_version).await?;
-    let records = Records::find(cx, &args.place, &key)?;
-    let serials: BTreeSet<String> = match records.exist() {
-        true => records.issued()?.into_iter().chain(records.revoked()?).collect(),
-        false => BTreeSet::new(),
-    };
+    let client = cx.client()?;
+    let key = key(&client, &args.key, args.key_version).await?;
+    let records = Records::find(cx, &args.place, &client, &key)?;
+    let mut certificates = records.certificates(&records.issued().await?).await?;
+    let mut revocations = records.revocations().await?;
+    let serials: BTreeSet<String> =
+        certificates.keys().chain(revocations.keys()).cloned().collect();
     // An empty list would claim that the authority has issued nothing. A refused command leaves a folder.
-    if serials.is_empty() && !records.are_established() {
-        let (name, dir) = (key.name(), records.dir.display());
+    if serials.is_empty() && !records.are_established().await? {
         return Err(Failure::new(format!(
-            "{name} has no records in {dir}: check --records, or after a rotation --key-version"
+            "{} has no records in {records}: check --records, or after a rotation --key-version",
+            key.name()
         )));
     }
     let now = now();
-    let last = records.last_list()?;
+    let last = records.last_list().await?;
     let mut listing = Listing { entries: Vec::new(), last, unlisted: 0, now, records };
-    let records = &listing.records;
     for serial in serials {
-        let entry = Entry::read(records, serial)?;
+        let (certificate, revocation) = (certificates.remove(&serial), revocations.remove(&serial));
+        let entry = Entry::new(serial, certificate, revocation);
         let revoked_at = entry.revocation.as_ref().map(|revocation| revocation.at);
         listing.unlisted += usize::from(revoked_at > last.map(|last| last.at));
         let is_wanted = match args.expiring {
@@ -86,13 +87,12 @@ struct Entry {
 }
 
 impl Entry {
-    fn read(records: &Records, serial: String) -> Result<Self, Failure> {
-        let revocation = records.revocation(&serial)?;
-        let (subject, names, not_after) = match records.certificate(&serial)? {
+    fn new(serial: String, certificate: Option<Summary>, revocation: Option<Revocation>) -> Self {
+        let (subject, names, not_after) = match certificate {
             Some(issued) => (Some(issued.subject), issued.names, Some(issued.not_after)),
             None => (None, Vec::new(), revocation.as_ref().and_then(|known| known.not_after)),
         };
-        Ok(Self { serial, subject, names, not_after, revocation })
+        Self { serial, subject, names, not_after, revocation }
     }
 
     fn state(&self, now: Millis) -> &'static str {
@@ -117,7 +117,7 @@ impl Render for Listing {
                 entry.names.join(" "),
             ]
         }));
-        let mut lines = vec![table(&rows), format!("records: {}", self.records.dir.display())];
+        let mut lines = vec![table(&rows), format!("records: {}", self.records)];
         lines.extend(self.last.map(|LastList { number, next_update, .. }| {
             let verb = if next_update < self.now { "EXPIRED" } else { "lasts until" };
             format!("revocation list {number} {verb} {}", render::time(next_update))
@@ -143,14 +143,14 @@ impl Render for Listing {
                 "not_after": entry.not_after.map(|end| end.0),
                 "revoked_at": revocation.map(|known| known.at.0),
                 "reason": revocation.and_then(|known| known.reason).map(Reason::word),
-                "file": entry.subject.as_ref().map(|_| path.display().to_string()),
+                "file": entry.subject.as_ref().and(path).map(|path| path.display().to_string()),
             })
         };
         let last = self
             .last
             .map(|last| json!({ "number": last.number, "next_update": last.next_update.0 }));
         json!({
-            "records": self.records.dir.display().to_string(),
+            "records": self.records.to_string(),
             "certificates": self.entries.iter().map(entry).collect::<Value>(),
             "last_list": last,
             "unlisted_revocations": self.unlisted,

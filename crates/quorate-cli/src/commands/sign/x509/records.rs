@@ -4,23 +4,28 @@
 //! KEY/issued/SERIAL.pem      KEY is the hash of the public key
 //! KEY/revoked/SERIAL.json
 //! KEY/last-list.json
-//! KEY/origin                 exists if these records began with the root
+//! KEY/origin                 exists if these records began with the root, and says when
 //! ```
 //!
-//! A file appears only when it is complete and durable. A certificate has a file of its own under
-//! a random name, so issuing needs no lock. Revocations and lists take turns.
+//! They are in a store: a folder, or a database. A certificate has a record of its own under a
+//! random name, so issuing needs no lock. Revocations and lists take turns.
 
-use crate::{context::Context, failure::Failure};
-use clap::{Args, ValueEnum};
+use crate::{context::Context, failure::Failure, time::now};
+use clap::{
+    Args, ValueEnum,
+    builder::{PathBufValueParser, TypedValueParser},
+};
 use quorate_client::{
-    Key, Millis, ecdsa, file,
+    Client, Key, Millis, ecdsa,
     x509::{Document, Revoked, Summary, rcgen::RevocationReason},
 };
 use quorate_host::durable;
-use rustix::fs::{FlockOperation, flock};
+use quorate_records::{Change, Error, Hold, Kind, Location, Missing, Store, StoreKey};
+use quorate_types::text;
 use serde_json::{Value, json};
 use std::{
-    fs::{self, File},
+    collections::BTreeMap,
+    fmt,
     io::{self, ErrorKind},
     path::{Path, PathBuf},
 };
@@ -28,16 +33,25 @@ use std::{
 /// The place of the records.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Place {
-    /// The folder that records what authorities issue and revoke (default: `authorities` in the
-    /// home)
-    #[arg(long, env = "QUORATE_CA_RECORDS", value_name = "DIR")]
-    records: Option<PathBuf>,
+    /// The folder, or the database at postgres://USER@HOST/NAME, that records what authorities issue
+    /// and revoke (default: `authorities` in the home)
+    #[arg(long, env = "QUORATE_CA_RECORDS", hide_env_values = true, value_name = "DIR|URL")]
+    #[arg(value_parser = PathBufValueParser::new().map(Location::from))]
+    records: Option<Location>,
+    /// The key, with the purpose wrap, that guards the database of --records
+    #[arg(long, env = "QUORATE_STORE_KEY", value_name = "NAME")]
+    store_key: Option<String>,
 }
 
-/// The records of one version of a key.
+/// The records of one version of a key. They print as their place.
 pub(super) struct Records {
-    pub(super) dir: PathBuf,
+    store: Store,
+    /// The first part of their names.
+    id: String,
 }
+
+/// Revocations by their serial numbers.
+pub(super) type Revocations = BTreeMap<String, Revocation>;
 
 /// The reason for a revocation (RFC 5280, §5.3.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -56,6 +70,7 @@ pub(super) enum Reason {
 }
 
 /// The record of a revocation.
+#[derive(Clone, Copy)]
 pub(super) struct Revocation {
     pub(super) at: Millis,
     pub(super) reason: Option<Reason>,
@@ -73,155 +88,269 @@ pub(super) struct LastList {
 
 impl Records {
     /// Finds the records of a key, which may not exist yet.
-    pub(super) fn find(cx: &Context, place: &Place, key: &Key) -> Result<Self, Failure> {
-        let root = match &place.records {
-            Some(dir) => dir.clone(),
-            None => cx.home()?.state_dir().join("authorities"),
+    pub(super) fn find(
+        cx: &Context,
+        place: &Place,
+        client: &Client,
+        key: &Key,
+    ) -> Result<Self, Failure> {
+        let state = || cx.home().map(|home| home.state_dir().to_owned());
+        let location = match &place.records {
+            Some(location) => location.clone(),
+            None => state()?.join("authorities").into(),
+        };
+        let store = if location.path().is_some() {
+            // Folders of earlier releases have no head. A loss shows when a list is signed.
+            Store::new(location, Missing::Ignore, None, None)
+        } else {
+            let guard = place.store_key.as_ref().map(|name| StoreKey::new(client.clone(), name));
+            Store::new(location, Missing::Refuse, Some(&state()?), guard)
         };
         // A name could be an alias, or come back after a recovery. A public key is one authority.
         let id = ecdsa::digest(&key.verifying_key()?.to_spki_der());
-        Ok(Self { dir: root.join(hex::encode(&id[..16])) })
+        Ok(Self { store: store.map_err(failure)?, id: hex::encode(&id[..16]) })
     }
 
     /// Opens the records for new certificates, or warns that a read-only home can keep none.
-    pub(super) fn for_issuing(
+    pub(super) async fn for_issuing(
         cx: &Context,
         place: &Place,
+        client: &Client,
         key: &Key,
     ) -> Result<Option<Self>, Failure> {
-        let records = Self::find(cx, place, key)?;
-        let is_read_only = |e: &io::Error| {
-            [ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied].contains(&e.kind())
-        };
-        match records.create() {
-            Ok(()) => Ok(Some(records)),
-            Err(error) if is_read_only(&error) && place.records.is_none() && !records.exist() => {
-                eprintln!(
-                    "warning: the home is read-only, so this certificate is not recorded: name a \
-                     folder with --records"
-                );
-                Ok(None)
+        let records = Self::find(cx, place, client, key)?;
+        if let Some(dir) = records.dir()
+            && let Err(error) = lay_out(&dir)
+        {
+            let is_read_only =
+                matches!(error.kind(), ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied);
+            if !is_read_only || place.records.is_some() || dir.exists() {
+                return Err(Failure::io(dir.display(), &error));
             }
-            Err(error) => Err(Failure::io(records.dir.display(), &error)),
+            eprintln!(
+                "warning: the home is read-only, so this certificate is not recorded: name a \
+                 folder with --records"
+            );
+            return Ok(None);
+        }
+        // The nodes should sign no certificate that cannot be recorded.
+        records.store.check().await.map_err(failure)?;
+        Ok(Some(records))
+    }
+
+    pub(super) async fn exist(&self) -> Result<bool, Failure> {
+        match self.dir() {
+            Some(dir) => Ok(dir.exists()),
+            None => Ok(!self.names("").await?.is_empty()),
         }
     }
 
-    pub(super) fn exist(&self) -> bool {
-        self.dir.exists()
+    /// Notes that the authority begins here, so that these records have all its revocations.
+    pub(super) async fn mark_origin(&self) -> Result<(), Failure> {
+        let _turn = self.take_turn().await?;
+        if self.origin().await?.is_some() {
+            return Ok(());
+        }
+        self.write(&[self.put_json(ORIGIN, json!({ "at": now().0 }))]).await
     }
 
-    /// Notes that the authority begins here, so that these records have all its revocations.
-    pub(super) fn mark_origin(&self) -> Result<(), Failure> {
-        let _turn = self.take_turn()?;
-        write(&self.dir.join(ORIGIN), "")
+    /// Returns the time at which the authority began here; zero if an earlier release has noted it.
+    pub(super) async fn origin(&self) -> Result<Option<Millis>, Failure> {
+        let time = |bytes: &[u8]| parse_json(bytes)?["at"].as_u64().map(Millis);
+        self.read(ORIGIN, |bytes| Some(time(bytes).unwrap_or_default())).await
     }
 
     /// Returns whether the authority has begun here, or has signed a list from these records.
-    pub(super) fn are_established(&self) -> bool {
-        [ORIGIN, LAST_LIST].iter().any(|name| self.dir.join(name).exists())
+    pub(super) async fn are_established(&self) -> Result<bool, Failure> {
+        Ok(self.origin().await?.is_some() || self.last_list().await?.is_some())
     }
 
-    /// Waits for other revocations and lists. The turn ends with the file, or with the process.
-    pub(super) fn take_turn(&self) -> Result<File, Failure> {
-        let lock = || -> io::Result<File> {
-            self.create()?;
-            let file = File::options().create(true).append(true).open(self.dir.join("lock"))?;
-            flock(&file, FlockOperation::LockExclusive)?;
-            Ok(file)
-        };
-        lock().map_err(|e| Failure::io(self.dir.display(), &e))
+    /// Waits for other revocations and lists. The turn ends with the hold, or with the process.
+    pub(super) async fn take_turn(&self) -> Result<Hold, Failure> {
+        if let Some(dir) = self.dir() {
+            lay_out(&dir).map_err(|error| Failure::io(dir.display(), &error))?;
+        }
+        self.store.hold(&self.name("lock")).await.map_err(failure)
     }
 
-    pub(super) fn add(&self, certificate: &Document) -> Result<(), Failure> {
+    pub(super) async fn add(&self, certificate: &Document) -> Result<(), Failure> {
         let serial = serial_text(&Summary::parse(certificate.der())?.serial);
-        write(&self.certificate_path(&serial), &certificate.to_pem())
+        self.write(&[Change::put(self.name(&ISSUED.name(&serial)), certificate.to_pem())]).await
     }
 
-    pub(super) fn certificate_path(&self, serial: &str) -> PathBuf {
-        self.dir.join(ISSUED).join(format!("{serial}.pem"))
+    /// Returns the file of a certificate, which a database does not have.
+    pub(super) fn certificate_path(&self, serial: &str) -> Option<PathBuf> {
+        Some(self.dir()?.join(ISSUED.name(serial)))
     }
 
-    pub(super) fn certificate(&self, serial: &str) -> Result<Option<Summary>, Failure> {
-        let path = self.certificate_path(serial);
-        let Some(text) = read(&path)? else { return Ok(None) };
-        Summary::parse(text.as_bytes()).map(Some).map_err(|_| damaged(&path))
+    /// Reads a certificate as `parse` does.
+    pub(super) async fn certificate<T>(
+        &self,
+        serial: &str,
+        parse: fn(&[u8]) -> Result<T, quorate_client::Error>,
+    ) -> Result<Option<T>, Failure> {
+        self.read(&ISSUED.name(serial), |bytes| parse(bytes).ok()).await
     }
 
-    pub(super) fn issued(&self) -> Result<Vec<String>, Failure> {
-        self.serials(ISSUED, ".pem")
+    /// Returns those of these certificates that are recorded.
+    pub(super) async fn certificates(
+        &self,
+        serials: &[String],
+    ) -> Result<BTreeMap<String, Summary>, Failure> {
+        self.read_all(ISSUED, serials, |bytes| Summary::parse(bytes).ok()).await
     }
 
-    pub(super) fn revoked(&self) -> Result<Vec<String>, Failure> {
-        self.serials(REVOKED, ".json")
+    pub(super) async fn issued(&self) -> Result<Vec<String>, Failure> {
+        self.serials(ISSUED).await
     }
 
-    pub(super) fn revocation(&self, serial: &str) -> Result<Option<Revocation>, Failure> {
-        read_json(&self.revocation_path(serial), |json| {
-            let reason = json["reason"].as_str().map(|word| Reason::from_str(word, false));
-            Some(Revocation {
-                at: Millis(json["at"].as_u64()?),
-                reason: reason.transpose().ok()?,
-                not_after: json["not_after"].as_u64().map(Millis),
-            })
-        })
+    pub(super) async fn revocation(&self, serial: &str) -> Result<Option<Revocation>, Failure> {
+        self.read(&REVOKED.name(serial), Revocation::parse).await
     }
 
-    pub(super) fn revoke(&self, serial: &str, revocation: &Revocation) -> Result<(), Failure> {
-        let json = json!({
-            "format": FORMAT,
-            "at": revocation.at.0,
-            "reason": revocation.reason.map(Reason::word),
-            "not_after": revocation.not_after.map(|end| end.0),
-        });
-        write(&self.revocation_path(serial), &format!("{json}\n"))
+    pub(super) async fn revocations(&self) -> Result<Revocations, Failure> {
+        self.read_all(REVOKED, &self.serials(REVOKED).await?, Revocation::parse).await
     }
 
-    pub(super) fn last_list(&self) -> Result<Option<LastList>, Failure> {
-        read_json(&self.dir.join(LAST_LIST), |json| {
+    pub(super) async fn revoke(&self, revocations: &Revocations) -> Result<(), Failure> {
+        let change = |(serial, revocation): (&String, &Revocation)| {
+            let fields = json!({
+                "at": revocation.at.0,
+                "reason": revocation.reason.map(Reason::word),
+                "not_after": revocation.not_after.map(|end| end.0),
+            });
+            self.put_json(&REVOKED.name(serial), fields)
+        };
+        self.write(&revocations.iter().map(change).collect::<Vec<_>>()).await
+    }
+
+    pub(super) async fn last_list(&self) -> Result<Option<LastList>, Failure> {
+        let parse = |bytes: &[u8]| {
+            let json = parse_json(bytes)?;
             Some(LastList {
                 number: json["number"].as_u64()?,
                 at: Millis(json["at"].as_u64()?),
                 next_update: Millis(json["next_update"].as_u64()?),
             })
-        })
-    }
-
-    pub(super) fn note_list(&self, list: LastList) -> Result<(), Failure> {
-        let LastList { number, at, next_update } = list;
-        let json =
-            json!({ "format": FORMAT, "number": number, "at": at.0, "next_update": next_update.0 });
-        write(&self.dir.join(LAST_LIST), &format!("{json}\n"))
-    }
-
-    fn create(&self) -> io::Result<()> {
-        [ISSUED, REVOKED].iter().try_for_each(|name| durable::create_folder(&self.dir.join(name)))
-    }
-
-    fn revocation_path(&self, serial: &str) -> PathBuf {
-        self.dir.join(REVOKED).join(format!("{serial}.json"))
-    }
-
-    /// Lists a folder's serial numbers, without what a crash or a file manager has left there.
-    fn serials(&self, folder: &str, suffix: &str) -> Result<Vec<String>, Failure> {
-        let dir = self.dir.join(folder);
-        let failed = |e: io::Error| Failure::io(dir.display(), &e);
-        // Copies through git or object stores lose empty folders.
-        let entries = match fs::read_dir(&dir) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.map_err(failed)?,
         };
-        let mut serials = Vec::new();
-        for entry in entries {
-            let name = entry.map_err(failed)?.file_name();
-            let stem = name.to_str().and_then(|name| name.strip_suffix(suffix));
-            serials.extend(stem.filter(|stem| hex::decode(stem).is_ok()).map(str::to_owned));
+        self.read(LAST_LIST, parse).await
+    }
+
+    pub(super) async fn note_list(&self, list: LastList) -> Result<(), Failure> {
+        let LastList { number, at, next_update } = list;
+        let fields = json!({ "number": number, "at": at.0, "next_update": next_update.0 });
+        self.write(&[self.put_json(LAST_LIST, fields)]).await
+    }
+
+    fn dir(&self) -> Option<PathBuf> {
+        Some(self.store.location().path()?.join(&self.id))
+    }
+
+    fn name(&self, rest: &str) -> String {
+        format!("{}/{rest}", self.id)
+    }
+
+    async fn names(&self, prefix: &str) -> Result<Vec<String>, Failure> {
+        self.store.names(Kind::Authorities, &self.name(prefix)).await.map_err(failure)
+    }
+
+    async fn serials(&self, series: Series) -> Result<Vec<String>, Failure> {
+        let names = self.names(series.folder).await?;
+        let serials = names.iter().filter_map(|name| series.serial(name));
+        Ok(serials.filter(|serial| hex::decode(serial).is_ok()).map(str::to_owned).collect())
+    }
+
+    async fn read<T>(
+        &self,
+        rest: &str,
+        parse: impl Fn(&[u8]) -> Option<T>,
+    ) -> Result<Option<T>, Failure> {
+        let name = self.name(rest);
+        let bytes = self.store.get(&name).await.map_err(failure)?;
+        self.store.mark();
+        bytes.map(|bytes| parse(&bytes).ok_or_else(|| self.damaged(&name))).transpose()
+    }
+
+    async fn read_all<T>(
+        &self,
+        series: Series,
+        serials: &[String],
+        parse: fn(&[u8]) -> Option<T>,
+    ) -> Result<BTreeMap<String, T>, Failure> {
+        let mut found = BTreeMap::new();
+        for chunk in serials.chunks(CHUNK) {
+            let names: Vec<String> = chunk.iter().map(|s| self.name(&series.name(s))).collect();
+            let names: Vec<&str> = names.iter().map(String::as_str).collect();
+            for record in self.store.get_all(&names).await.map_err(failure)? {
+                // Skipping a damaged revocation would make its certificate valid again.
+                let parsed = series.serial(&record.name).zip(parse(&record.value));
+                let (serial, value) = parsed.ok_or_else(|| self.damaged(&record.name))?;
+                found.insert(serial.to_owned(), value);
+            }
         }
-        serials.sort();
-        Ok(serials)
+        Ok(found)
+    }
+
+    fn put_json(&self, rest: &str, mut fields: Value) -> Change {
+        fields["format"] = FORMAT.into();
+        Change::put(self.name(rest), format!("{fields}\n"))
+    }
+
+    async fn write(&self, changes: &[Change]) -> Result<(), Failure> {
+        for chunk in changes.chunks(CHUNK) {
+            self.store.write(chunk).await.map_err(failure)?;
+        }
+        // The next command then notices a database that has lost this write.
+        self.store.mark();
+        Ok(())
+    }
+
+    fn damaged(&self, name: &str) -> Failure {
+        let record = match self.store.location().path() {
+            Some(root) => root.join(name).display().to_string(),
+            None => format!("{name} in {self}"),
+        };
+        Failure::new(format!("{record} is damaged, or from a later release: restore it"))
+    }
+}
+
+impl fmt::Display for Records {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.dir() {
+            Some(dir) => write!(f, "{}", dir.display()),
+            None => write!(f, "{}", self.store.location()),
+        }
+    }
+}
+
+/// The records that are named by serial numbers.
+#[derive(Clone, Copy)]
+struct Series {
+    folder: &'static str,
+    suffix: &'static str,
+}
+
+impl Series {
+    fn name(self, serial: &str) -> String {
+        format!("{}{serial}{}", self.folder, self.suffix)
+    }
+
+    fn serial(self, name: &str) -> Option<&str> {
+        name.rsplit_once('/')?.1.strip_suffix(self.suffix)
     }
 }
 
 impl Revocation {
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let json = parse_json(bytes)?;
+        let reason = json["reason"].as_str().map(|word| Reason::from_str(word, false));
+        Some(Self {
+            at: Millis(json["at"].as_u64()?),
+            reason: reason.transpose().ok()?,
+            not_after: json["not_after"].as_u64().map(Millis),
+        })
+    }
+
     pub(super) fn to_entry(&self, serial: &str) -> Revoked {
         let serial = hex::decode(serial).expect("serial numbers are listed in hexadecimal digits");
         let mut entry = Revoked::new(serial, self.at);
@@ -259,32 +388,28 @@ pub(super) fn serial_text(serial: &[u8]) -> String {
     hex::encode_upper(&serial[zeros.min(serial.len().saturating_sub(1))..])
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    durable::replace(path, text.as_bytes(), 0o644).map_err(|e| Failure::new(io::Error::from(e)))
+/// Makes an authority's folders, which shows early whether they can be written.
+fn lay_out(dir: &Path) -> io::Result<()> {
+    let create = |name: &str| durable::create_folder(&dir.join(name.trim_end_matches('/')));
+    create(ISSUED.folder).and_then(|()| create(REVOKED.folder))
 }
 
-fn read(path: &Path) -> Result<Option<String>, Failure> {
-    if !path.try_exists().map_err(|e| Failure::io(path.display(), &e))? {
-        return Ok(None);
+fn parse_json(bytes: &[u8]) -> Option<Value> {
+    let json: Value = serde_json::from_str(&text::decode(bytes).ok()?).ok()?;
+    (json["format"] == FORMAT).then_some(json)
+}
+
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Setting(_) => Failure::usage(error),
+        _ => Failure::new(error),
     }
-    Ok(Some(file::read_text(path, MAX_RECORD).map_err(Failure::new)?.to_string()))
 }
 
-fn read_json<T>(path: &Path, parse: fn(&Value) -> Option<T>) -> Result<Option<T>, Failure> {
-    let Some(text) = read(path)? else { return Ok(None) };
-    let json = serde_json::from_str::<Value>(&text).ok().filter(|json| json["format"] == FORMAT);
-    // Skipping a damaged revocation would make its certificate valid again.
-    json.as_ref().and_then(parse).map(Some).ok_or_else(|| damaged(path))
-}
-
-fn damaged(path: &Path) -> Failure {
-    Failure::new(format!("{} is damaged, or from a later release: restore it", path.display()))
-}
-
-const ISSUED: &str = "issued";
-const REVOKED: &str = "revoked";
+const ISSUED: Series = Series { folder: "issued/", suffix: ".pem" };
+const REVOKED: Series = Series { folder: "revoked/", suffix: ".json" };
 const ORIGIN: &str = "origin";
 const LAST_LIST: &str = "last-list.json";
 const FORMAT: u64 = 1;
-/// The most bytes of a record. Nodes sign certificates of up to 64 KiB.
-const MAX_RECORD: u64 = 128 * 1024;
+/// The records of one round trip to a database: about a megabyte of certificates.
+const CHUNK: usize = 1000;

@@ -1,0 +1,202 @@
+//! `quorate ca crl`, with its guards against a list that undoes revocations.
+
+use super::{
+    Signer, Signing, logged, read,
+    records::{LastList, Place, Reason, Records, Revocation, Revocations, serial_text},
+};
+use crate::{
+    context::Context,
+    failure::Failure,
+    io::{
+        destination::{is_terminal, protect_input, replaced_file},
+        output::Output,
+    },
+    render,
+    time::now,
+};
+use clap::Args;
+use quorate_client::{
+    Key, Millis,
+    x509::{Authority, MAX_BUNDLE, MAX_LIST, RevocationList, Scope},
+};
+use serde_json::json;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, Clone, Args)]
+pub struct CaCrl {
+    #[command(flatten)]
+    signing: Signing,
+    /// The certificate of the authority's key
+    #[arg(long, value_name = "FILE")]
+    issuer: PathBuf,
+    /// Days until the next list is due; verifiers refuse this one afterwards
+    #[arg(long, value_name = "N", default_value_t = 7)]
+    days: u32,
+    /// Write DER instead of PEM, as the address in certificates must serve it
+    #[arg(long)]
+    der: bool,
+    /// An earlier list of this key, whose revocations are taken over; so is one at --out (repeat)
+    #[arg(long, value_name = "FILE")]
+    previous: Vec<PathBuf>,
+    /// Confirm that the authority has signed no list yet; not needed after `ca root` with these records
+    #[arg(long)]
+    first: bool,
+    /// Sign although an earlier list is partial, or the nodes have logged one that is not given
+    #[arg(long)]
+    accept_incomplete: bool,
+    #[command(flatten)]
+    place: Place,
+}
+
+pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
+    let out = args.signing.out.as_deref();
+    protect_input(Some(&args.issuer), out)?;
+    if args.der && (cx.output == Output::Json || is_terminal(out)) {
+        return Err(Failure::usage("--der is binary: use --out FILE, and no --output json"));
+    }
+    let authority = read(Some(&args.issuer), MAX_BUNDLE, Authority::parse)?;
+    let signer = Signer::open(cx, &args.signing).await?;
+    let Signer { client, key, context, .. } = &signer;
+    let records = Records::find(cx, &args.place, client, key)?;
+    // A list from the wrong machine would make every revoked certificate valid again.
+    if !records.are_established().await? && !args.first && earlier_files(args).is_empty() {
+        return Err(Failure::usage(format!(
+            "{records} records no earlier list: name the authority's records with --records, or its \
+             last list with --previous; if it has never signed one, say --first"
+        )));
+    }
+    // The turn lasts until the list is written, so that an older list never replaces a newer one.
+    let _turn = records.take_turn().await?;
+    let mut revocations = records.revocations().await?;
+    let last = records.last_list().await?.unwrap_or_default();
+    let mut known = last.number;
+    for file in earlier_files(args) {
+        let earlier = read_earlier(args, file, key)?;
+        known = known.max(earlier.number);
+        take_over(&earlier, &records, &mut revocations).await?;
+    }
+    let warning = check_logs(args, &signer, &records, &revocations, known).await?;
+
+    let at = now();
+    // The time keeps the numbers rising when the records are restored from a copy.
+    let number = at.0.max(known.saturating_add(1));
+    let mut list = RevocationList::new(number);
+    list.days = args.days;
+    list.allows_digest = true;
+    let listed = revocations.iter().filter(|(_, entry)| !has_lapsed(entry, last.at.min(at)));
+    list.revoked.extend(listed.map(|(serial, revocation)| revocation.to_entry(serial)));
+    let client = client.with_claims(logged::claims(number, &revocations));
+    let document = client.revocation_list(key, &authority, &list, context).await?;
+    if let Some(warning) = warning {
+        eprintln!("warning: {warning}");
+    }
+    // A crash before this leaves a list that nobody has, and one after it a gap in the numbers.
+    let next_update = at.plus(u64::from(args.days) * Millis::DAY);
+    records.note_list(LastList { number, at, next_update }).await?;
+    if args.der {
+        return signer.write_bytes(document.der());
+    }
+    let facts =
+        json!({ "number": number, "revoked": list.revoked.len(), "next_update": next_update.0 });
+    signer.write(cx, &document, facts)
+}
+
+/// Returns `--previous`, and the file that the new list replaces.
+fn earlier_files(args: &CaCrl) -> Vec<&Path> {
+    let out = args.signing.out.as_deref();
+    let replaced = out.filter(|_| replaced_file(out).is_some_and(|old| old.len() > 0));
+    args.previous.iter().map(PathBuf::as_path).chain(replaced).collect()
+}
+
+fn read_earlier(args: &CaCrl, path: &Path, key: &Key) -> Result<RevocationList, Failure> {
+    let public = key.verifying_key()?;
+    let (list, scope) = read(Some(path), MAX_LIST, |file| {
+        // The file may be the result of `--output json`.
+        let json = serde_json::from_slice::<serde_json::Value>(file).unwrap_or_default();
+        RevocationList::parse_with_scope(json["pem"].as_str().map_or(file, str::as_bytes), &public)
+    })?;
+    let (name, cure) =
+        (path.display(), "give each of the authority's current lists with --previous");
+    match scope {
+        Scope::Partial(reason) if !args.accept_incomplete => {
+            return Err(Failure::usage(format!(
+                "{name} {reason}, and the new list would undo the other revocations: {cure}, and \
+                 then say --accept-incomplete"
+            )));
+        }
+        Scope::Uncertain(reason) if !args.accept_incomplete => {
+            eprintln!("warning: {name} {reason}: {cure}, or the new one undoes their revocations");
+        }
+        _ => {}
+    }
+    Ok(list)
+}
+
+/// Records the entries that `revocations` lack, and adds them.
+async fn take_over(
+    earlier: &RevocationList,
+    records: &Records,
+    revocations: &mut Revocations,
+) -> Result<(), Failure> {
+    let (mut new, now) = (Revocations::new(), now());
+    for entry in &earlier.revoked {
+        let (at, reason) = (entry.at.min(now), Reason::from_entry(entry));
+        new.insert(serial_text(&entry.serial), Revocation { at, reason, not_after: None });
+    }
+    new.retain(|serial, _| !revocations.contains_key(serial));
+    let certificates = records.certificates(&new.keys().cloned().collect::<Vec<_>>()).await?;
+    for (serial, revocation) in &mut new {
+        revocation.not_after = certificates.get(serial).map(|certificate| certificate.not_after);
+    }
+    records.revoke(&new).await?;
+    revocations.append(&mut new);
+    Ok(())
+}
+
+/// Refuses if nodes have signed a list above the number `known`, from other revocations. Returns a
+/// warning for the new list.
+async fn check_logs(
+    args: &CaCrl,
+    signer: &Signer,
+    records: &Records,
+    revocations: &Revocations,
+    known: u64,
+) -> Result<Option<String>, Failure> {
+    let start = match records.last_list().await? {
+        Some(last) => Some(last.at),
+        None => records.origin().await?,
+    };
+    // A number is its list's time, unless it continues those of another program.
+    let since = start.max(Some(Millis(known)).filter(|time| *time <= now())).unwrap_or_default();
+    let search = logged::search(&signer.client, &signer.key, since).await;
+    // The newest may be a failed attempt from these records, so all count. Only without any start
+    // do they reach back to earlier authorities of the key.
+    let depth = if start.is_none() && known == 0 { 1 } else { usize::MAX };
+    let mut lists = search.lists.iter().rev().take(depth);
+    let Some(list) = lists.find(|list| list.number > known && !list.is_made_from(revocations))
+    else {
+        return Ok(search.doubt.map(|doubt| {
+            format!(
+                "the nodes' logs cannot show that the records knew the last list ({doubt}): if \
+                 they were restored, sign again with the published list as --previous"
+            )
+        }));
+    };
+    let finding = format!(
+        "the nodes have signed list {} at {}, whose revocations {records} may lack",
+        list.number,
+        render::time(list.at)
+    );
+    if args.accept_incomplete {
+        return Ok(Some(finding));
+    }
+    Err(Failure::usage(format!(
+        "{finding}: give that list with --previous, or name newer records with --records; if both \
+         are lost, say --accept-incomplete"
+    )))
+}
+
+/// Returns whether an entry has been on a list after its certificate's end (RFC 5280, §3.3).
+fn has_lapsed(revocation: &Revocation, last_list: Millis) -> bool {
+    revocation.not_after.is_some_and(|end| end.max(revocation.at) < last_list)
+}

@@ -1,0 +1,185 @@
+"""An authority's records: in a database, after a restore, and beside lists that leave revocations out."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
+
+from harness import BIN, Cluster, run
+from postgres import PASSWORD, Postgres
+from test_authority import Authority, import_key, number, openssl, workplace
+
+__all__ = ["workplace"]
+
+UNKNOWN = x509.UnrecognizedExtension(x509.ObjectIdentifier("1.3.6.1.4.1.32473.1"), b"\x05\x00")
+ADDRESS = [x509.UniformResourceIdentifier("http://pki.example.org/1.crl")]
+
+
+def new_authority(cluster: Cluster) -> Authority:
+    ca = Authority(cluster, cluster.create_key("sign"))
+    ca("root --subject CN=Root --out root.pem")
+    return ca
+
+
+def attempt(ca: Authority, line: str) -> tuple[int, str]:
+    """Returns a command's exit code and messages."""
+    command = (BIN / "quorate", "--home", ca.cluster.home, "ca", *line.split(), "--key", ca.key)
+    result = run(*command, check=False)
+    return result.returncode, result.stderr.decode()
+
+
+def serials(crl: x509.CertificateRevocationList) -> set[int]:
+    return {entry.serial_number for entry in crl}
+
+
+def foreign_list(
+    serial: int, extension: x509.ExtensionType | None = None, of_entry: x509.ExtensionType | None = None
+) -> bytes:
+    """Signs a list of one entry, as the authority's former program would. Extensions are critical."""
+    now, key = datetime.now(UTC), load_pem_private_key(Path("ca.key").read_bytes(), None)
+    assert isinstance(key, Ed25519PrivateKey)
+    entry = x509.RevokedCertificateBuilder(serial, now)
+    entry = entry.add_extension(of_entry, critical=True) if of_entry else entry
+    crl = x509.CertificateRevocationListBuilder(x509.Name.from_rfc4514_string("CN=Root"))
+    crl = crl.last_update(now).next_update(now + timedelta(days=1)).add_revoked_certificate(entry.build())
+    crl = crl.add_extension(extension, critical=True) if extension else crl
+    return crl.sign(key, None).public_bytes(Encoding.PEM)
+
+
+def point(flag: int | None = None, reasons: frozenset[x509.ReasonFlags] | None = None) -> x509.ExtensionType:
+    users, authorities, indirect, attributes = (index == flag for index in range(4))
+    return x509.IssuingDistributionPoint(ADDRESS, None, users, authorities, reasons, indirect, attributes)
+
+
+def test_partial_lists_never_pass_for_complete(cluster: Cluster) -> None:
+    openssl("req -x509 -newkey ed25519 -nodes -keyout ca.key -subj /CN=Root -out root.pem")
+    ca = import_key(cluster, "partial-lists")
+    base, delta = foreign_list(1), foreign_list(2, x509.DeltaCRLIndicator(1))
+    removal = foreign_list(3, of_entry=x509.CRLReason(x509.ReasonFlags.remove_from_crl))
+    partial = [
+        (delta, "is a delta list"),
+        (base + delta, "is a delta list"),
+        (removal, "removes entries"),
+        *((foreign_list(4, point(flag)), "one kind of certificate") for flag in (0, 1, 3)),
+        (foreign_list(4, point(2)), "is indirect"),
+        (foreign_list(4, point(reasons=frozenset([x509.ReasonFlags.superseded]))), "some reasons"),
+    ]
+    for content, reason in partial:
+        Path("old.crl").write_bytes(content)
+        code, message = attempt(ca, "crl --issuer root.pem --previous old.crl")
+        assert code == 2 and reason in message
+    assert attempt(ca, "crl --issuer root.pem --out old.crl")[0] == 2
+
+    unusable = [
+        (foreign_list(4, UNKNOWN), "unknown critical"),
+        (foreign_list(4, of_entry=UNKNOWN), "unknown critical"),
+        (foreign_list(4, point(2), x509.CertificateIssuer(ADDRESS)), "entries of other issuers"),
+    ]
+    for content, reason in unusable:
+        Path("old.crl").write_bytes(content)
+        with pytest.raises(RuntimeError, match=reason):
+            ca.crl("--previous old.crl --accept-incomplete")
+
+    Path("base.crl").write_bytes(base)
+    Path("deltas.crl").write_bytes(removal + delta)
+    assert serials(ca.crl("--previous base.crl --previous deltas.crl --accept-incomplete")) == {1, 2}
+    Path("shard.crl").write_bytes(foreign_list(5, point()))
+    code, message = attempt(ca, "crl --issuer root.pem --previous shard.crl")
+    assert code == 0 and "warning: shard.crl covers only" in message
+    assert serials(ca.crl()) == {1, 2, 5}
+
+
+def restore(copy: str) -> None:
+    shutil.rmtree("records")
+    shutil.copytree(copy, "records")
+
+
+def test_older_records_undo_no_published_revocation(cluster: Cluster) -> None:
+    ca = new_authority(cluster)
+    shutil.copytree("records", "unlisted")
+    ca("crl --issuer root.pem --out older.crl")
+    shutil.copytree("records", "listed")
+    ca("revoke 0A --unrecorded")
+    shutil.copytree("records", "revoked")
+    assert attempt(ca, "crl --issuer root.pem --out published.crl") == (0, "")
+    published = number(x509.load_pem_x509_crl(Path("published.crl").read_bytes()))
+
+    for copy, options in (("unlisted", ""), ("listed", "--first"), ("listed", "--out older.crl")):
+        restore(copy)
+        code, message = attempt(ca, f"crl --issuer root.pem {options}")
+        assert code == 2 and f"the nodes have signed list {published}" in message
+    assert serials(ca.crl("--previous published.crl")) == {10}
+
+    # These records miss only lists, as after a crash between a signature and its record.
+    restore("revoked")
+    ca("revoke 0B --unrecorded")
+    assert attempt(ca, "crl --issuer root.pem") == (0, "")
+
+    restore("listed")
+    code, message = attempt(ca, "crl --issuer root.pem --accept-incomplete")
+    assert code == 0 and "warning: the nodes have signed list" in message
+    assert attempt(ca, "crl --issuer root.pem") == (0, "")
+    # Unrecorded attempts with the records' own revocations hide no list before them.
+    restore("listed")
+    assert attempt(ca, "crl --issuer root.pem")[0] == 2
+
+
+def test_unfinished_copy_of_records_is_refused(cluster: Cluster) -> None:
+    ca = new_authority(cluster)
+    Path("records/quorate-store").write_text(json.dumps({"format": 1, "id": "0" * 32, "is_partial": True}))
+    issue = "issue app.csr --issuer root.pem --name a.example.org"
+    for line in ("list", "revoke 0A --unrecorded", "crl --issuer root.pem", issue):
+        with pytest.raises(RuntimeError, match="a copy to it has not ended"):
+            ca(line)
+
+
+def test_records_move_to_a_database_that_issuers_share(
+    cluster: Cluster, postgres: Postgres, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ca = new_authority(cluster)
+    first = ca.issue("first.pem").serial_number
+    [folder] = Path("records").glob("*/revoked")
+    many = set(range(0x1000, 0x1000 + 1100))
+    for serial in many:
+        (folder / f"{serial:X}.json").write_text('{"format":1,"at":1700000000000}')
+    database = postgres.create_database()
+    url = f"postgres://quorate:{PASSWORD}@127.0.0.1:{postgres.port}/{database}"
+    url += f"?sslrootcert={postgres.authority.path}"
+    monkeypatch.setenv("QUORATE_CA_RECORDS", url)
+    assert "needs --store-key" in attempt(ca, "list")[1]
+    monkeypatch.setenv("QUORATE_STORE_KEY", cluster.create_key("wrap"))
+    _, refusal = attempt(ca, "crl --issuer root.pem --first")
+    assert "is no store" in refusal
+    run(BIN / "quorate-gateway", "store", "copy", "records", "--to", url, "--home", cluster.home)
+    shutil.rmtree("records")
+
+    def work(index: int) -> tuple[int, int]:
+        serial = ca.issue(f"{index}.pem").serial_number
+        ca(f"revoke {index}.pem")
+        crl = ca.crl()
+        assert serials(crl) >= {serial, *many} and first not in serials(crl)
+        return number(crl), len(crl)
+
+    with ThreadPoolExecutor(2) as pool:
+        (lower, _), (higher, entries) = sorted(pool.map(work, range(2)))
+    assert lower < higher and entries == len(many) + 2
+    listing = ca.listing()
+    assert len(listing["certificates"]) == len(many) + 4 and listing["last_list"]["number"] == higher
+    assert all(PASSWORD not in text for text in (refusal, listing["records"], ca("list --help").decode()))
+    assert "is the root of" in attempt(ca, "revoke root.pem")[1]
+
+    ca("revoke first.pem")
+    postgres.sql(database, f"UPDATE quorate_records SET value = '' WHERE name LIKE '%{first:X}.json'")
+    assert "was altered" in attempt(ca, "crl --issuer root.pem")[1]
+    postgres.sql(database, "UPDATE quorate_records SET revision = revision - 1 WHERE name = 'quorate-store'")
+    assert "has gone back in time" in attempt(ca, "crl --issuer root.pem")[1]
+    postgres.sql(database, "DROP TABLE quorate_records")
+    assert "has lost its store" in attempt(ca, "crl --issuer root.pem --first")[1]
