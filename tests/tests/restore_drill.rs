@@ -61,6 +61,7 @@ fn restore_drill_names_what_an_old_backup_lacks() {
     // Without a home, nothing shows that the copy is old.
     let text = ok(&offline(&cluster, "drill restore backup --scratch scratch --check"));
     assert!(text.contains("that the backup is up to date"), "{text}");
+    assert!(text.contains("they are not in the backup; give --store FILE"), "{text}");
     assert!(stderr(&drill(&cluster, &["--key", "typo"])).contains("sees no key"));
 }
 

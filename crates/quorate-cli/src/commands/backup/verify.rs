@@ -113,6 +113,7 @@ impl Render for Verified {
         lines.extend(self.inspection.damaged.iter().map(damaged));
         lines.extend(self.faulty().iter().map(|node| format!("{node} has dealt wrong values")));
         lines.extend(self.doubts().iter().map(|doubt| format!("warning: {doubt}")));
+        lines.push("gateways' stores are not in it: quorate-gateway store copy saves them".into());
         if self.inspection.is_whole() {
             lines.push("verified; only a custodian can check the values for its own seed".into());
         }

@@ -8,8 +8,9 @@ mod probe;
 mod real;
 mod report;
 mod scratch;
+mod stores;
 
-use self::{real::Examination, report::Rehearsal, scratch::Shape};
+use self::{real::Examination, report::Rehearsal, scratch::Shape, stores::StoreCopy};
 use crate::{
     commands::backup::verify,
     context::Context,
@@ -23,6 +24,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::backup::Expected;
+use quorate_records::Location;
 use std::{
     fs, io,
     path::{self, Path, PathBuf},
@@ -38,6 +40,10 @@ pub struct DrillRestore {
     /// Judge only this key; may be repeated (default: all keys)
     #[arg(long, value_name = "NAME")]
     pub key: Vec<String>,
+    /// Check this file of `quorate-gateway store copy`, and that the backup has its keys; may be
+    /// repeated
+    #[arg(long, value_name = "FILE")]
+    pub(crate) store: Vec<Location>,
     /// Have the real custodians deal stand-in keys, through this new folder
     #[arg(long, value_name = "DIR")]
     pub with_custodians: Option<PathBuf>,
@@ -61,6 +67,7 @@ pub(super) async fn run(cx: &Context, args: &DrillRestore) -> Result<Report, Fai
     if let Some(dir) = &args.with_custodians {
         check_exchange(dir, &args.backup)?;
     }
+    let files = args.store.iter().map(stores::file).collect::<Result<Vec<_>, _>>()?;
     let shape = Shape::from_backup(&folder)?;
     let parent = args.scratch.clone().unwrap_or_else(std::env::temp_dir);
     let dir = Scratch::create(&parent, "quorate-drill-");
@@ -70,13 +77,15 @@ pub(super) async fn run(cx: &Context, args: &DrillRestore) -> Result<Report, Fai
     if let Some(home) = &home {
         real.compare(cx, home).await?;
     }
+    // A store needs its keys whatever `--key` says.
+    let stores = files.into_iter().map(|file| StoreCopy::new(file, &real)).collect();
     real.keep_only(&args.key)?;
     // The first half is reported also if the second fails.
     let restored = scratch::rehearse(&shape, dir.path(), args).await;
     if let Some(home) = home.filter(|_| restored.is_ok() && args.with_custodians.is_some()) {
         crate::commands::doctor::Stamp::Rehearsed.write(home.dir());
     }
-    Ok(Rehearsal { cluster: folder.cluster(), real, shape, restored, args }.report())
+    Ok(Rehearsal { cluster: folder.cluster(), real, stores, shape, restored, args }.report())
 }
 
 /// Refuses a folder for the custodians in which the scratch recovery's files could do harm.

@@ -5,6 +5,7 @@ use super::{
     probe::claim,
     real::{Examination, Verdict},
     scratch::{Kind, Restored, Shape},
+    stores::StoreCopy,
 };
 use crate::{
     commands::backup::describe,
@@ -18,6 +19,7 @@ use serde_json::{Value, json};
 pub(super) struct Rehearsal<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) real: Examination,
+    pub(super) stores: Vec<StoreCopy>,
     pub(super) shape: Shape,
     pub(super) restored: Result<Restored, Failure>,
     pub(super) args: &'a DrillRestore,
@@ -88,10 +90,23 @@ impl Rehearsal<'_> {
             (is_unchecked, "that enough custodians have checked every version"),
             (!has_papers, "that the custodians still have their papers: --with-custodians DIR"),
             (!self.real.is_compared, "that the backup is up to date: give an operator's --home"),
+            (
+                self.stores.is_empty(),
+                "that gateways' stores come back: they are not in the backup; give --store FILE",
+            ),
+            (
+                !self.stores.is_empty(),
+                "that the stores' copies are recent, genuine and of this cluster",
+            ),
             (self.restored.is_err(), "that a restore works: the scratch cluster did not come back"),
             (true, "that enough operators have their keys, and that new machines are at hand"),
         ];
         all.into_iter().filter_map(|(holds, text)| holds.then_some(text)).collect()
+    }
+
+    fn findings(&self) -> Vec<String> {
+        let stores = self.stores.iter().flat_map(StoreCopy::findings);
+        self.real.findings().into_iter().chain(stores).collect()
     }
 
     fn has_real_custodians(&self) -> bool {
@@ -125,6 +140,7 @@ impl Rehearsal<'_> {
 impl Render for Rehearsal<'_> {
     fn text(&self) -> String {
         let mut lines = self.real_lines();
+        lines.extend(self.stores.iter().flat_map(StoreCopy::lines));
         lines.extend(self.restored.iter().flat_map(|restored| self.scratch_lines(restored)));
         lines.push("\nNeither half proves:".into());
         lines.extend(self.unproven().iter().map(|text| format!("  {text}")));
@@ -144,7 +160,8 @@ impl Render for Rehearsal<'_> {
             "keys": keys.collect::<Vec<_>>(),
             "out_of_reach": self.real.out_of_reach(),
             "missing_withdrawals": withdrawals.collect::<Vec<_>>(),
-            "findings": self.real.findings(),
+            "stores": self.stores.iter().map(StoreCopy::json).collect::<Vec<_>>(),
+            "findings": self.findings(),
             "scratch": self.scratch_json(),
             "unproven": self.unproven(),
         })
@@ -156,7 +173,7 @@ impl Render for Rehearsal<'_> {
             let text = format!("on the scratch cluster: {}", failure.message);
             return Some(Failure::with_code(failure.code, text));
         }
-        let findings = self.real.findings();
+        let findings = self.findings();
         (self.args.check && !findings.is_empty())
             .then(|| Failure::with_code(code::ATTENTION, findings.join("; ")))
     }
