@@ -7,6 +7,7 @@ mod orders;
 mod plans;
 mod recovery;
 mod reports;
+mod stores;
 
 use crate::{
     coverage::Coverage,
@@ -88,6 +89,7 @@ impl Life {
         self.act(step)?;
         self.eventually(Self::check_shares)?;
         self.eventually(Self::check_access)?;
+        self.eventually(Self::check_stores)?;
         self.eventually(Self::check_status)?;
         if self.steps.contains(&Step::Plan(Decision::NameReader)) {
             self.eventually(Self::check_reader)?;

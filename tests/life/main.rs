@@ -82,7 +82,7 @@ fn a_forbidden_schedule_stops_no_move() {
 fn owners_rule_outlasts_new_identities() {
     let steps = [
         "Inbox(NameOwner)",
-        "Inbox(Create(A, Decrypt, 4 of 1,2,3,4,5))",
+        "Inbox(Create(A, Wrap, 4 of 1,2,3,4,5))",
         "Inbox(RenewNode(2))",
         "Rescue(AtOnce)",
     ];
@@ -100,7 +100,7 @@ fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
 fn key_born_without_a_node_is_completed() {
     let steps = [
         "Stop(2)",
-        "Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))",
+        "Inbox(Create(A, Wrap, 3 of 1,2,3,4,5))",
         // The coordinator has to find the gap again, and the order outlasts its roster.
         "Inbox(Seal)",
         "RestartCoordinator",
