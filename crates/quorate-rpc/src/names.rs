@@ -11,7 +11,10 @@ use std::{
     net::{IpAddr, SocketAddr, ToSocketAddrs},
     path::{Path, PathBuf},
     pin::pin,
-    sync::Mutex,
+    sync::{
+        Mutex, OnceLock,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
     thread,
 };
 use tokio::{
@@ -30,7 +33,7 @@ pub(crate) static OUTSIDE: Names = Names::new(system_look_up);
 /// Not a stable interface.
 #[doc(hidden)]
 pub fn keep_addresses_in(folder: &Path) {
-    PARTIES.keep_in(folder.join(FILE));
+    PARTIES.here().keep_in(folder.join(FILE));
 }
 
 /// Looked-up names with their addresses.
@@ -38,6 +41,10 @@ pub(crate) struct Names {
     look_up: fn(&str, u16) -> Found,
     known: Mutex<BTreeMap<Target, Name>>,
     files: Mutex<Vec<PathBuf>>,
+    /// The process that uses this table; zero until one does.
+    process: AtomicU32,
+    /// The table of a forked child.
+    child: OnceLock<Box<Names>>,
 }
 
 /// A host's name and a port.
@@ -60,7 +67,25 @@ struct Lookup {
 
 impl Names {
     const fn new(look_up: fn(&str, u16) -> Found) -> Self {
-        Self { look_up, known: Mutex::new(BTreeMap::new()), files: Mutex::new(Vec::new()) }
+        Self {
+            look_up,
+            known: Mutex::new(BTreeMap::new()),
+            files: Mutex::new(Vec::new()),
+            process: AtomicU32::new(0),
+            child: OnceLock::new(),
+        }
+    }
+
+    /// Returns this process's table. In a forked child, the parent's look-ups never end, and their
+    /// locks stay held.
+    fn here(&'static self) -> &'static Self {
+        let id = std::process::id();
+        match self.process.compare_exchange(0, id, Relaxed, Relaxed) {
+            Err(other) if other != id => {
+                self.child.get_or_init(|| Box::new(Self::new(self.look_up))).here()
+            }
+            _ => self,
+        }
     }
 
     /// Returns the current addresses of a host.
@@ -71,7 +96,7 @@ impl Names {
     ) -> io::Result<Vec<SocketAddr>> {
         match host.parse::<IpAddr>() {
             Ok(address) => Ok(vec![(address, port).into()]),
-            Err(_) => self.begin(host, port)?.1.result().await,
+            Err(_) => self.here().begin(host, port)?.1.result().await,
         }
     }
 
@@ -91,7 +116,7 @@ impl Names {
             return attempt(vec![(address, port).into()]).await;
         }
         // Every connection looks the name up again, since a party's address may change.
-        let (last, lookup) = self.begin(host, port).map_err(&unresolved)?;
+        let (last, lookup) = self.here().begin(host, port).map_err(&unresolved)?;
         if last.is_empty() {
             let addresses = lookup.result().await.map_err(&unresolved)?;
             return attempt(addresses).await;
