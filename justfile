@@ -10,10 +10,10 @@ demo *ARGS:
 test *ARGS:
     cargo test --workspace --locked {{ARGS}}
 
-# Test the Python client, with a cluster of release binaries; needs a venv with `clients/python[test]`.
+# Test the Python client on both engines; needs a venv with clients/python/requirements.txt.
 python *ARGS:
-    cargo build --release --locked
-    cd clients/python && python generate.py && QUORATE_BIN={{justfile_directory()}}/target/release python -m pytest {{ARGS}}
+    cargo test --workspace --locked --no-run
+    clients/python/test.sh "$VIRTUAL_ENV" {{ARGS}}
 
 # Test the gateways with the real clients of their protocols; arguments go to pytest.
 gateways *ARGS:

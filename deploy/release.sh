@@ -139,13 +139,16 @@ archive_programs() {
 
 package_python() {
     # The build tools, in the versions and with the hashes that the client's tests use.
-    awk '/^[a-z]/ { keep = /^(grpcio|grpcio-tools|protobuf|setuptools|typing-extensions)==/ } keep' \
+    awk '/^[a-z]/ { keep = /^(grpcio|grpcio-tools|maturin|protobuf|setuptools|typing-extensions)==/ } keep' \
         clients/python/requirements.txt >"$scratch/tools.txt"
     python3 -m venv "$scratch/venv"
     python=$scratch/venv/bin/python
     "$python" -m pip install --quiet --disable-pip-version-check --no-compile \
         --require-hashes --only-binary :all: -r "$scratch/tools.txt" >&2
     cp LICENSE-APACHE LICENSE-MIT clients/python
+    if [ -e "$programs/libquorate_python.so" ]; then
+        PATH=$scratch/venv/bin:$PATH clients/python/wheel.sh --library "$programs/libquorate_python.so" "$files" >&2
+    fi
     (
         cd clients/python
         "$python" generate.py
