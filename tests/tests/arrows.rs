@@ -139,11 +139,23 @@ const TABLE: &[Row] = &[
         may: &["quorate-rpc", "quorate-host", "quorate-types", "quorate-crypto"],
         never: SERVERS,
     },
+    // Keeps what the nodes must not, and needs a quorum only to wrap.
+    Row {
+        crate_name: "quorate-records",
+        may: &["quorate-client", "quorate-rpc", "quorate-host"],
+        never: SERVERS,
+    },
     // Gateways reach a cluster as any application does: through the SDK.
     // Transit's logins check JSON web tokens as the issuer does.
     Row {
         crate_name: "quorate-gateway",
-        may: &["quorate-client", "quorate-host", "quorate-commit", "quorate-issuer"],
+        may: &[
+            "quorate-client",
+            "quorate-host",
+            "quorate-commit",
+            "quorate-issuer",
+            "quorate-records",
+        ],
         never: SERVERS,
     },
     Row { crate_name: "age-plugin-quorate", may: SDK, never: SERVERS },
@@ -164,6 +176,7 @@ const TABLE: &[Row] = &[
 /// Outside crates that one crate of ours fences in: nothing else, ours or not, may name them.
 const FENCED: &[(&str, &str)] = &[
     ("sled", "quorate-store"),
+    ("deadpool-postgres", "quorate-records"),
     ("jsonwebtoken", "quorate-issuer"),
     ("vsss-rs", "quorate-crypto"),
     ("frost-ed25519", "quorate-crypto"),
