@@ -104,6 +104,9 @@ def test_every_door_looks_again_before_refusing(
     cluster.operator("key", "disable", key, "--version=1")
     for use in uses:
         use()
+    # Each door has first tried the version in its cache.
+    refused = [entry for entry in cluster.requests(key) if entry["outcome"].startswith("REFUSED")]
+    assert len({entry["claims"]["gateway"] for entry in refused}) == len(uses)
 
 
 def test_transit_replica_follows_a_recreated_key(launch: Launcher, cluster: Cluster) -> None:
