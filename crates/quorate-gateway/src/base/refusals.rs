@@ -124,7 +124,9 @@ fn cure(kind: FailureKind) -> &'static str {
         FailureKind::NotFound => "check the name",
         FailureKind::BadCiphertext => "check the key and the context",
         FailureKind::BadSignature => "check the key, the message and the encoding",
-        FailureKind::Unavailable => "retry, and see `quorate cluster status`",
+        FailureKind::Unavailable => {
+            "retry, and see `quorate cluster status` unless the error names another server"
+        }
         FailureKind::Verification => "tell the operators which party the error names",
         FailureKind::Internal => "check the gateway's machine and files",
     }

@@ -351,7 +351,7 @@ impl Revocation {
         })
     }
 
-    pub(super) fn to_entry(&self, serial: &str) -> Revoked {
+    pub(super) fn to_entry(self, serial: &str) -> Revoked {
         let serial = hex::decode(serial).expect("serial numbers are listed in hexadecimal digits");
         let mut entry = Revoked::new(serial, self.at);
         entry.reason = self.reason.map(Reason::code);
