@@ -1,6 +1,7 @@
 //! The client, the state that its clones share, and the look-up of keys.
 
 pub(crate) mod builder;
+mod disks;
 mod overview;
 mod routing;
 mod tls_root;

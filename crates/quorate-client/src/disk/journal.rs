@@ -8,7 +8,7 @@ mod read;
 
 pub(crate) use read::Journals;
 
-use crate::{client::Client, disk::file, error::Error, timing::now};
+use crate::{disk::file, error::Error, timing::now};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_crypto::hash::{Label, hash32};
 use quorate_types::{Format, JournalRecord, Millis};
@@ -25,23 +25,15 @@ use tokio::sync::{mpsc, oneshot};
 /// The environment variable that names the journal's folder for all clients of a process.
 pub const JOURNAL_VARIABLE: &str = "QUORATE_JOURNAL";
 
-impl Client {
-    /// Checks that the journal, if there is one, could take a request now. Writes no record. Blocks.
-    /// Not a stable interface.
-    ///
-    /// # Errors
-    /// [`Error::Io`].
-    #[doc(hidden)]
-    pub fn check_journal(&self) -> Result<(), Error> {
-        let Some(dir) = self.journal() else { return Ok(()) };
-        file::probe(dir).map_err(|error| unwritable(io::Error::other(error)))?;
-        let path = file_path(dir, hour(now()));
-        match OpenOptions::new().append(true).open(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(unwritable(with_path(&path, &error)))
-            }
-            _ => Ok(()),
+/// Checks that the journal in a folder could take a request now. Writes no record.
+pub(crate) fn check(dir: &Path) -> Result<(), Error> {
+    file::probe(dir).map_err(|error| unwritable(io::Error::other(error)))?;
+    let path = file_path(dir, hour(now()));
+    match OpenOptions::new().append(true).open(&path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(unwritable(with_path(&path, &error)))
         }
+        _ => Ok(()),
     }
 }
 

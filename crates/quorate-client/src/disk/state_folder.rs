@@ -2,10 +2,7 @@
 //! the home is read-only. Without either, or on a full disk, they stay in memory, and the next
 //! process fetches them again.
 
-use crate::{
-    client::Client,
-    disk::file::{self, FileError, is_full, is_read_only},
-};
+use crate::disk::file::{self, FileError, is_full, is_read_only};
 use quorate_types::Fingerprint;
 use std::{
     env,
@@ -19,18 +16,12 @@ use std::{
 /// The environment variable that names the state folder. Each cluster gets a subfolder in it.
 pub const STATE_VARIABLE: &str = "QUORATE_STATE";
 
-impl Client {
-    /// Returns whether a write of pins or rosters has met a full disk, which still has no room.
-    /// Blocks. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_state_disk_full(&self) -> bool {
-        let Some(home) = &self.0.home else { return false };
-        if IS_FULL.load(Ordering::Relaxed) && file::probe(home.written_dir()).is_ok() {
-            IS_FULL.store(false, Ordering::Relaxed);
-        }
-        IS_FULL.load(Ordering::Relaxed)
+/// Returns whether a write has met a full disk, and this folder still has no room.
+pub(crate) fn stays_full(dir: &Path) -> bool {
+    if IS_FULL.load(Ordering::Relaxed) && file::probe(dir).is_ok() {
+        IS_FULL.store(false, Ordering::Relaxed);
     }
+    IS_FULL.load(Ordering::Relaxed)
 }
 
 /// Returns a cluster's subfolder of `root`, or else of the folder that the environment names.
