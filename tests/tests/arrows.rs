@@ -176,7 +176,7 @@ const TABLE: &[Row] = &[
 /// Outside crates that one crate of ours fences in: nothing else, ours or not, may name them.
 const FENCED: &[(&str, &str)] = &[
     ("sled", "quorate-store"),
-    ("deadpool-postgres", "quorate-records"),
+    ("tokio-postgres-rustls", "quorate-records"),
     ("jsonwebtoken", "quorate-issuer"),
     ("vsss-rs", "quorate-crypto"),
     ("frost-ed25519", "quorate-crypto"),

@@ -69,7 +69,7 @@ impl Config {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let table: toml::Table = toml::from_str(text).map_err(|error| error.to_string())?;
+        let table: toml::Table = toml::from_str(text).map_err(|error| syntax(&error, text))?;
         // Each table is a door. The plain values above them apply to the whole process.
         let (sections, shared): (toml::Table, toml::Table) =
             table.into_iter().partition(|(_, value)| value.is_table());
@@ -99,6 +99,14 @@ impl Shared {
             log_filter: self.log_filter.or(fallback.log_filter),
         }
     }
+}
+
+/// Quotes the line of a syntax error, unless that has a URL, and so perhaps a password.
+fn syntax(error: &toml::de::Error, text: &str) -> String {
+    let quoted = error.to_string();
+    let Some(span) = error.span().filter(|_| quoted.contains("postgres")) else { return quoted };
+    let line = text.bytes().take(span.start).filter(|byte| *byte == b'\n').count() + 1;
+    format!("line {line}: {}; a URL needs quotes", error.message())
 }
 
 /// Adds the usual causes, since serde knows neither line nor alternatives of a flattened field.
@@ -137,10 +145,11 @@ mod tests {
             ("[api]\ntoken-file = 't'", "underscores"),
             ("[api]\nsocket_mode = 660", "socket_mode needs quotes"),
             ("[apy]", "[apy] is not a door"),
+            ("[kmip]\nstore = postgres://u:hunter2@db/q", "line 2"),
             ("home = 'h'", "no door is configured"),
         ] {
             let error = Config::parse(text).unwrap_err();
-            assert!(error.contains(expected), "{error}");
+            assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
         }
     }
 }

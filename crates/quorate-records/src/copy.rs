@@ -15,7 +15,7 @@ use crate::{
 use file::{Reader, Writer};
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
-    fs::File,
+    fs::{self, File},
     path::Path,
 };
 
@@ -34,7 +34,7 @@ pub struct Copied {
 
 /// A store or a copy that is being read.
 struct Source {
-    /// A folder of an earlier release has none.
+    /// A read-only folder may have none.
     head: Option<Head>,
     revision: u64,
     tagger: Option<Tagger>,
@@ -112,6 +112,9 @@ pub async fn copy(
             reader.finish(source.tagger.as_ref())?;
         }
     }
+    if let (Target::File(_), Some(Ok(old))) = (&target, to.path().map(examine)) {
+        refuse_fewer(&old, &copied, to)?;
+    }
     target.finish(&head, &copied.needs, tagger.as_ref(), revision).await?;
     Ok(copied)
 }
@@ -155,6 +158,9 @@ impl Source {
                 if head.is_none() && names.is_empty() {
                     return Err(missing());
                 }
+                // With a head, the next copy is known to be of the same store.
+                let head = head
+                    .or_else(|| Some(Head::new(None)).filter(|new| folder.write_head(new).is_ok()));
                 (head, 0, Records::Folder { folder, names, _lock })
             }
             Backend::Database(database) => {
@@ -231,8 +237,9 @@ impl Target {
             Backend::Folder(folder) => {
                 folder.create()?;
                 let _lock = folder.lock(TURN_WAIT).await?;
-                if folder.get(HEAD)?.is_some() || !folder.names(None, "")?.is_empty() {
-                    return Err(taken("has a store"));
+                let mut entries = fs::read_dir(&folder.0).map_err(|e| Error::io(&folder.0, &e))?;
+                if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")) {
+                    return Err(taken("is a folder that is not empty"));
                 }
                 let mut partial = head.clone();
                 partial.is_partial = true;
@@ -290,6 +297,26 @@ impl Target {
             }
         }
     }
+}
+
+/// Keeps a copy that the store has fallen behind, which a folder's revision cannot show.
+fn refuse_fewer(old: &Copied, new: &Copied, file: &Location) -> Result<(), Error> {
+    for (kind, before) in &old.records {
+        let now = new.records.get(kind).copied().unwrap_or(0);
+        // Nothing removes a record of the first two kinds.
+        let is_loss = match kind {
+            Kind::Objects | Kind::Authorities => now < *before,
+            Kind::Secrets => now == 0,
+            Kind::Mounts | Kind::Tokens => false,
+        };
+        if is_loss {
+            let kind = kind.as_str();
+            return Err(Error::Setting(format!(
+                "{file} has {before} records of {kind}, and the store only {now}: name a new place"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn is_folder(path: &Path) -> bool {

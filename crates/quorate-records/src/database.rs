@@ -5,6 +5,7 @@
 //! outlasts a transaction, so a pooler may stand in between.
 
 mod address;
+mod connect;
 
 pub(crate) use address::Address;
 
@@ -12,28 +13,28 @@ use crate::{
     error::Error,
     head::{HEAD, Tagger},
     record::{Change, Kind, MAX_REVISION, Query, Record, Snapshot},
-    timing::{DATABASE_SILENCE, IDLE_TURN},
+    timing::{DATABASE_SILENCE, IDLE_TURN, LOCK_WAIT},
 };
-use deadpool_postgres::{Manager, Object, Pool, PoolError};
+use connect::{Connector, STANDBY};
+use deadpool::managed::{Object, Pool, PoolError};
 use futures_util::TryStreamExt;
-use std::{fmt::Write, pin::pin, sync::Arc};
+use std::{pin::pin, sync::Arc};
 use tokio::time::timeout;
 use tokio_postgres::{
     Row,
     error::SqlState,
     types::{ToSql, Type},
 };
-use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// The connections to a database.
 pub(crate) struct Database {
-    pool: Pool,
+    pool: Pool<Connector>,
     place: Arc<str>,
 }
 
 /// A connection. If it is dropped in a statement or a transaction, it is closed, which rolls back.
 pub(crate) struct Connection {
-    client: Option<Object>,
+    link: Option<Object<Connector>>,
     place: Arc<str>,
     is_busy: bool,
     is_in_transaction: bool,
@@ -45,21 +46,32 @@ impl Database {
     /// Reads the settings. It connects only when it is used.
     pub(crate) fn new(url: &str) -> Result<Self, Error> {
         let address = Address::parse(url)?;
-        let (config, tls) = address.load()?;
-        let manager = Manager::new(config, MakeRustlsConnect::new(tls));
-        let pool = Pool::builder(manager).max_size(MAX_CONNECTIONS).build();
-        Ok(Self { pool: pool.expect("it has no timeouts"), place: address.to_string().into() })
+        address.load()?;
+        let place = address.to_string().into();
+        let pool = Pool::builder(Connector(address)).max_size(MAX_CONNECTIONS).build();
+        Ok(Self { pool: pool.expect("it has no timeouts"), place })
+    }
+
+    /// Reads outside a transaction. A firewall may have cut all idle connections, so a failure
+    /// closes them, and a new one gets a second attempt.
+    pub(crate) async fn read(&self, query: Query<'_>) -> Result<Snapshot, Error> {
+        let first = self.connect().await?.read(query).await;
+        if !matches!(first, Err(Error::Away(_))) {
+            return first;
+        }
+        self.pool.retain(|_, _| false);
+        self.connect().await?.read(query).await
     }
 
     pub(crate) async fn connect(&self) -> Result<Connection, Error> {
         let place = Arc::clone(&self.place);
-        let client = match timeout(DATABASE_SILENCE, self.pool.get()).await {
-            Ok(Ok(client)) => client,
-            Ok(Err(PoolError::Backend(error))) => return Err(failed(&place, &error)),
+        let link = match timeout(DATABASE_SILENCE, self.pool.get()).await {
+            Ok(Ok(link)) => link,
+            Ok(Err(PoolError::Backend(error))) => return Err(error),
             Ok(Err(error)) => return Err(Error::Away(format!("{place}: {error}"))),
             Err(_) => return Err(silent(&place)),
         };
-        Ok(Connection { client: Some(client), place, is_busy: false, is_in_transaction: false })
+        Ok(Connection { link: Some(link), place, is_busy: false, is_in_transaction: false })
     }
 }
 
@@ -97,9 +109,11 @@ impl Connection {
 
     /// Begins a transaction once all earlier writers have ended.
     pub(crate) async fn begin_turn(&mut self) -> Result<(), Error> {
-        let idle = IDLE_TURN.as_millis();
+        // Without a limit of its own, the server would keep each waiter that has given up.
+        let (idle, wait) = (IDLE_TURN.as_millis(), LOCK_WAIT.as_millis());
         self.begin(&format!(
             "{BEGIN}; SET LOCAL idle_in_transaction_session_timeout = {idle};
+             SET LOCAL lock_timeout = {wait};
              SELECT FROM quorate_records WHERE name = '{HEAD}' FOR UPDATE"
         ))
         .await
@@ -183,8 +197,8 @@ impl Connection {
         parameters: Parameters<'_>,
     ) -> Result<Snapshot, Error> {
         let statement = format!(
-            "SELECT {ALL} FROM quorate_records WHERE name = '{HEAD}'
-             UNION ALL (SELECT {columns} FROM quorate_records WHERE {condition})"
+            "SELECT {ALL}, pg_is_in_recovery() FROM quorate_records WHERE name = '{HEAD}'
+             UNION ALL (SELECT {columns}, false FROM quorate_records WHERE {condition})"
         );
         let rows = match self.query(&statement, parameters).await {
             // Without a table there is no head, for which the store knows the words.
@@ -193,6 +207,11 @@ impl Connection {
         };
         let mut snapshot = Snapshot::default();
         for row in rows {
+            // A pooler can lead an open connection to another server.
+            if row.try_get(4).unwrap_or(true) {
+                self.is_busy = true;
+                return Err(Error::Away(format!("{}: {STANDBY}", self.place)));
+            }
             let revision = row.try_get(3).map(i64::cast_unsigned);
             let columns = (row.try_get(0), row.try_get(1), row.try_get(2), revision);
             let (Ok(name), Ok(value), Ok(tag), Ok(revision @ ..MAX_REVISION)) = columns else {
@@ -214,8 +233,8 @@ impl Connection {
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Error> {
         self.is_busy = true;
-        let (client, place) = (self.client.as_ref().expect("only a drop takes it"), &self.place);
-        let stream = client.query_typed_raw(statement, parameters.to_vec());
+        let (link, place) = (self.link.as_ref().expect("only a drop takes it"), &self.place);
+        let stream = link.client.query_typed_raw(statement, parameters.to_vec());
         let mut stream = pin!(answer(place, stream).await?);
         let mut rows = Vec::new();
         // The limit is for each row, since a first read takes the whole store.
@@ -228,8 +247,8 @@ impl Connection {
 
     async fn execute(&mut self, statements: &str) -> Result<(), Error> {
         self.is_busy = true;
-        let client = self.client.as_ref().expect("only a drop takes it");
-        answer(&self.place, client.batch_execute(statements)).await?;
+        let link = self.link.as_ref().expect("only a drop takes it");
+        answer(&self.place, link.client.batch_execute(statements)).await?;
         self.is_busy = false;
         Ok(())
     }
@@ -238,7 +257,7 @@ impl Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         if self.is_busy || self.is_in_transaction {
-            drop(self.client.take().map(Object::take));
+            drop(self.link.take().map(Object::take));
         }
     }
 }
@@ -247,25 +266,26 @@ async fn answer<T>(
     place: &str,
     call: impl Future<Output = Result<T, tokio_postgres::Error>>,
 ) -> Result<T, Error> {
-    timeout(DATABASE_SILENCE, call).await.map_err(|_| silent(place))?.map_err(|e| failed(place, &e))
+    timeout(DATABASE_SILENCE, call).await.map_err(|_| silent(place))?.map_err(|error| {
+        let reason = format!("{place}: {}", failed(&error));
+        let is_lost = error.code() == Some(&SqlState::UNDEFINED_TABLE);
+        if is_lost { Error::Lost(reason) } else { Error::Away(reason) }
+    })
 }
 
 fn silent(place: &str) -> Error {
     Error::Away(format!("{place} has not answered for {} s", DATABASE_SILENCE.as_secs()))
 }
 
-fn failed(place: &str, error: &tokio_postgres::Error) -> Error {
-    let mut reason = place.to_owned();
-    match (error.as_db_error(), std::error::Error::source(error)) {
-        (Some(refusal), _) => write!(reason, ": {}", refusal.message()),
-        (None, Some(cause)) => write!(reason, ": {error}: {cause}"),
-        (None, None) => write!(reason, ": {error}"),
-    }
-    .expect("writing to a string cannot fail");
-    if error.code() == Some(&SqlState::UNDEFINED_TABLE) {
-        Error::Lost(reason)
-    } else {
-        Error::Away(reason)
+fn failed(error: &tokio_postgres::Error) -> String {
+    match (error.as_db_error(), std::error::Error::source(error).map(ToString::to_string)) {
+        (Some(refusal), _) => refusal.message().to_owned(),
+        // PostgreSQL's manual makes such certificates.
+        (None, Some(cause)) if cause.contains("UnsupportedCertVersion") => {
+            "the server's certificate is X.509 version 1: issue it with a subjectAltName".into()
+        }
+        (None, Some(cause)) => format!("{error}: {cause}"),
+        (None, None) => error.to_string(),
     }
 }
 

@@ -90,7 +90,8 @@ impl StoreKey {
         let tagger = Tagger(Zeroizing::new(rand::random()));
         let key = self.key().await?;
         let wrapped = self.client.encrypt(&key, &*tagger.0, &head.context()).await;
-        head.key = Some(BASE64_STANDARD.encode(wrapped.map_err(|error| self.failed(&error))?));
+        head.key =
+            Some(BASE64_STANDARD.encode(wrapped.map_err(|error| failed(&self.name, &error))?));
         Ok(tagger)
     }
 
@@ -115,7 +116,9 @@ impl StoreKey {
             }
         }
         let secret = self.client.decrypt(&wrapped, &head.context()).await;
-        let secret = secret.map_err(|error| self.failed(&error))?;
+        let version = self.version(head).map_or(0, |(_, version)| version);
+        let secret =
+            secret.map_err(|error| failed(&format!("{}, version {version}", self.name), &error))?;
         let secret =
             secret[..].try_into().map_err(|_| Error::damaged(place, "its key is too short"))?;
         Ok(Tagger(Zeroizing::new(secret)))
@@ -128,7 +131,7 @@ impl StoreKey {
     }
 
     async fn key(&self) -> Result<Key, Error> {
-        let key = self.client.key(&self.name).await.map_err(|error| self.failed(&error))?;
+        let key = self.client.key(&self.name).await.map_err(|error| failed(&self.name, &error))?;
         // Anybody can encrypt to a public key.
         if key.public().purpose != Purpose::Wrap {
             return Err(Error::Setting(format!(
@@ -138,14 +141,14 @@ impl StoreKey {
         }
         Ok(key)
     }
+}
 
-    fn failed(&self, error: &quorate_client::Error) -> Error {
-        let reason = format!("--store-key {}: {error}", self.name);
-        match error.kind() {
-            ErrorKind::InvalidCiphertext => Error::Damaged(reason),
-            ErrorKind::UnknownKey | ErrorKind::InvalidInput => Error::Setting(reason),
-            _ => Error::Away(reason),
-        }
+fn failed(key: &str, error: &quorate_client::Error) -> Error {
+    let reason = format!("--store-key {key}: {error}");
+    match error.kind() {
+        ErrorKind::InvalidCiphertext => Error::Damaged(reason),
+        ErrorKind::UnknownKey | ErrorKind::InvalidInput => Error::Setting(reason),
+        _ => Error::Away(reason),
     }
 }
 

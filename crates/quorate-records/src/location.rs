@@ -32,7 +32,15 @@ impl Location {
 
     /// Returns a text that is the same at each start, whatever the working directory or password.
     pub(crate) fn canonical(&self) -> Result<String, Error> {
-        let Some(path) = self.path() else { return Ok(self.to_string()) };
+        let path = match &self.0 {
+            Place::Path(path) => path,
+            Place::Url(url) => {
+                let address = Address::parse(url)?;
+                return Ok(format!("{address} {}", address.options().unwrap_or_default())
+                    .trim()
+                    .into());
+            }
+        };
         let absolute = std::path::absolute(path).map_err(|error| Error::io(path, &error))?;
         Ok(absolute.components().collect::<PathBuf>().display().to_string())
     }
@@ -40,8 +48,13 @@ impl Location {
 
 impl From<PathBuf> for Location {
     fn from(path: PathBuf) -> Self {
-        // Any scheme makes a URL, so that a mistyped one creates no folder with a password's name.
-        match path.to_str().filter(|text| text.contains("://")) {
+        // A mistyped URL, or libpq's other form, must not become a folder with a password's name.
+        let is_database = |text: &&str| {
+            let has_login = text.split_once(':').is_some_and(|(_, rest)| rest.contains('@'));
+            let signs = ["://", "postgres:", "host=", "dbname=", "password="];
+            (has_login || signs.iter().any(|sign| text.contains(sign))) && !path.exists()
+        };
+        match path.to_str().filter(is_database) {
             Some(url) => Self(Place::Url(Zeroizing::new(url.trim().to_owned()))),
             None => Self(Place::Path(path)),
         }

@@ -54,6 +54,15 @@ impl Marker {
     }
 
     pub(crate) fn write(&self, seen: Seen) -> Result<(), Error> {
+        // Another door of this state may have seen more.
+        if self
+            .read()
+            .ok()
+            .flatten()
+            .is_some_and(|old| old.id == seen.id && old.revision >= seen.revision)
+        {
+            return Ok(());
+        }
         let content = Content { format: FORMAT, place: self.place.clone(), seen };
         let text = serde_json::to_string(&content).expect("its keys are text") + "\n";
         let folder = self.path.parent().expect("it is below the state");

@@ -214,7 +214,7 @@ impl Store {
         match (&self.0.backend, lock) {
             (Backend::Folder(folder), _) => blocking(|| folder.read(query)),
             (_, Some(Lock::Database(connection))) => connection.read(query).await,
-            (Backend::Database(database), _) => database.connect().await?.read(query).await,
+            (Backend::Database(database), _) => database.read(query).await,
         }
     }
 

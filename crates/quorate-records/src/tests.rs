@@ -83,6 +83,9 @@ async fn copy_restores_all_kinds_under_the_same_marker() {
         assert_eq!(copy_to(std::slice::from_ref(&folder), file.clone()).await.unwrap(), 4);
     }
     assert!(copy_to(std::slice::from_ref(&file), folder.clone()).await.is_err());
+    fs::remove_file(folder.join("a.json")).unwrap();
+    let refusal = copy_to(std::slice::from_ref(&folder), file.clone()).await.unwrap_err();
+    assert!(refusal.to_string().contains("the store only 0"), "{refusal}");
     fs::remove_dir_all(&folder).unwrap();
     fs::create_dir(&folder).unwrap();
     assert!(copy_to(std::slice::from_ref(&folder), file.clone()).await.is_err());
@@ -91,6 +94,15 @@ async fn copy_restores_all_kinds_under_the_same_marker() {
         assert_eq!(store.get(&name).await.unwrap(), Some(name.into_bytes()));
     }
     assert_eq!(store.names(Kind::Authorities, AUTHORITY).await.unwrap(), names()[3..]);
+}
+
+#[tokio::test]
+async fn folder_without_a_head_is_copied_daily() {
+    let root = tempfile::tempdir().unwrap();
+    fs::write(root.path().join("a.qrt"), "").unwrap();
+    for _ in 0..2 {
+        assert_eq!(copy_to(&[root.path().into()], root.path().join("copy")).await.unwrap(), 1);
+    }
 }
 
 #[tokio::test]

@@ -8,6 +8,8 @@ pub(crate) const DATABASE_SILENCE: Duration = Duration::from_secs(10);
 /// The database ends the turn of a writer that says nothing for this long, so that a frozen replica
 /// does not hold up the others. It is shorter than their wait.
 pub(crate) const IDLE_TURN: Duration = Duration::from_secs(5);
+/// The database's own limit for that wait, which ends before the writer gives up.
+pub(crate) const LOCK_WAIT: Duration = Duration::from_secs(8);
 /// The wait for a turn. The copy of a full folder holds it for some seconds.
 pub(crate) const TURN_WAIT: Duration = Duration::from_secs(30);
 /// The wait for a hold, whose owner may be waiting for a quorum.

@@ -113,7 +113,9 @@ impl Writer {
         let mut draft = path.as_os_str().to_owned();
         draft.push(format!(".{:08x}.tmp", rand::random::<u32>()));
         let draft = PathBuf::from(draft);
-        let file = durable::create(&draft, 0o600).map_err(|error| Error::io(path, &error))?;
+        let file = durable::create(&draft, 0o600).map_err(|error| {
+            Error::damaged(path.display(), format!("cannot write into its folder: {error}"))
+        })?;
         let mut this =
             Self { path: path.to_owned(), draft, lines: BufWriter::new(file), hash: Sha256::new() };
         this.line(&Line::QuorateStoreV1 { head: head.clone(), revision })?;

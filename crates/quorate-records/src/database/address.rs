@@ -10,10 +10,11 @@ use std::{
     net::IpAddr,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 use tokio_postgres::{
     Config,
-    config::{Host, SslMode, TargetSessionAttrs},
+    config::{Host, SslMode},
 };
 use zeroize::Zeroizing;
 
@@ -22,6 +23,8 @@ pub(crate) struct Address {
     config: Config,
     authorities: Option<PathBuf>,
     password_file: Option<PathBuf>,
+    /// The limit for each host.
+    pub(super) connect_timeout: Duration,
 }
 
 impl Address {
@@ -33,7 +36,7 @@ impl Address {
         }
         let (base, query) = url.split_once('?').unwrap_or((url, ""));
         let (mut mode, mut authorities, mut password_file) = (None, None, None);
-        let mut others = Vec::new();
+        let (mut others, mut unknown) = (Vec::new(), None);
         // The driver knows neither these files nor the modes that verify.
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').ok_or_else(malformed)?;
@@ -42,16 +45,24 @@ impl Address {
                 "sslmode" => mode = Some(value),
                 "sslrootcert" => authorities = Some(path()),
                 "password_file" => password_file = Some(path()),
-                _ => others.push(pair),
+                // The store decides these itself.
+                "target_session_attrs" | "client_encoding" | "gssencmode" => {}
+                _ if name.starts_with("keepalives") => {}
+                _ if format!("postgres:///?{pair}").parse::<Config>().is_ok() => others.push(pair),
+                _ => unknown = Some(name),
             }
         }
         let url = Zeroizing::new(format!("{base}?{}", others.join("&")));
         let mut config: Config = url.parse().map_err(|_| malformed())?;
         // With an unescaped `@` in the password, the host's name would begin with the rest of it.
-        let is_odd = |host: &Host| matches!(host, Host::Tcp(name) if name.contains('@'));
         let hosts = config.get_hosts();
-        if hosts.is_empty() || hosts.iter().any(is_odd) || config.get_dbname().is_none() {
+        if hosts.is_empty() || base.matches('@').count() > 1 || config.get_dbname().is_none() {
             return Err(malformed());
+        }
+        if let Some(name) = unknown {
+            return Err(Error::Setting(format!(
+                "the database's option {name} is wrong or not supported"
+            )));
         }
         let is_local = hosts.iter().all(is_local)
             && config.get_hostaddrs().iter().all(IpAddr::is_loopback)
@@ -64,21 +75,19 @@ impl Address {
             }
             Some(_) => return Err(Error::Setting("sslmode is verify-full or disable".into())),
         });
-        // A standby could lack a revocation that has been acknowledged.
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        if config.get_connect_timeout().is_none() {
-            // This leaves time for a second and a third host.
-            config.connect_timeout(DATABASE_SILENCE / 3);
-        }
-        if config.get_application_name().is_none() {
-            config.application_name("quorate");
-        }
+        // The default leaves time for a second and a third host.
+        let connect_timeout = config.get_connect_timeout().copied().unwrap_or(DATABASE_SILENCE / 3);
         let authorities = authorities.filter(|path| path != Path::new("system"));
-        Ok(Self { config, authorities, password_file })
+        Ok(Self { config, authorities, password_file, connect_timeout })
     }
 
-    /// Reads the files that the URL names.
-    pub(super) fn load(&self) -> Result<(Config, ClientConfig), Error> {
+    /// Returns the options for the server, which may choose a schema.
+    pub(crate) fn options(&self) -> Option<&str> {
+        self.config.get_options()
+    }
+
+    /// Reads the files that the URL names, and returns the settings for each host.
+    pub(super) fn load(&self) -> Result<(Vec<Config>, ClientConfig), Error> {
         let wrong = |error: &dyn fmt::Display| Error::Setting(format!("{self}: {error}"));
         let mut config = self.config.clone();
         if let Some(path) = &self.password_file {
@@ -88,7 +97,8 @@ impl Address {
                 return Err(failed(&exposed));
             }
             let text = file::read_text(path, MAX_PASSWORD).map_err(|error| wrong(&error))?;
-            config.password(text.lines().next().unwrap_or_default());
+            let password = text.lines().next().filter(|line| !line.is_empty());
+            config.password(password.ok_or_else(|| failed(&"its first line is empty"))?);
         } else if config.get_password().is_none()
             && let Ok(password) = std::env::var("PGPASSWORD").map(Zeroizing::new)
         {
@@ -105,15 +115,14 @@ impl Address {
             quorate_rpc::web::client_tls(self.authorities.as_deref())
                 .map_err(|error| wrong(&error))?
         };
-        Ok((config, tls))
+        Ok(((0..config.get_hosts().len()).map(|at| single_host(&config, at)).collect(), tls))
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ports = self.config.get_ports();
         let hosts = self.config.get_hosts().iter().enumerate().map(|(at, host)| {
-            let port = ports.get(at).or(ports.first()).copied().unwrap_or(5432);
+            let port = port(&self.config, at);
             match host {
                 Host::Tcp(name) => format!("{name}:{port}"),
                 Host::Unix(path) => format!("{}:{port}", path.display()),
@@ -122,6 +131,28 @@ impl fmt::Display for Address {
         let hosts = hosts.collect::<Vec<_>>().join(",");
         write!(f, "postgres://{hosts}/{}", self.config.get_dbname().unwrap_or_default())
     }
+}
+
+fn single_host(all: &Config, at: usize) -> Config {
+    let mut one = Config::new();
+    match &all.get_hosts()[at] {
+        Host::Tcp(name) => one.host(name),
+        Host::Unix(path) => one.host_path(path),
+    };
+    one.port(port(all, at)).application_name(all.get_application_name().unwrap_or("quorate"));
+    one.ssl_mode(all.get_ssl_mode()).ssl_negotiation(all.get_ssl_negotiation());
+    one.channel_binding(all.get_channel_binding());
+    all.get_hostaddrs().get(at).map(|address| one.hostaddr(*address));
+    all.get_user().map(|user| one.user(user));
+    all.get_password().map(|password| one.password(password));
+    all.get_dbname().map(|name| one.dbname(name));
+    all.get_options().map(|options| one.options(options));
+    one
+}
+
+fn port(config: &Config, host: usize) -> u16 {
+    let ports = config.get_ports();
+    ports.get(host).or(ports.first()).copied().unwrap_or(5432)
 }
 
 fn is_local(host: &Host) -> bool {
@@ -167,9 +198,13 @@ mod tests {
             "postgres://u:a@hunter2@db/q",
             "postgres://u:a?hunter2=b@db/q",
             "postgres://u:hunter2/db",
+            "postgres://u:a@b/hunter2@db/q",
+            "host=db password=hunter2",
+            "u:hunter2@db/q",
             "mysql://u:hunter2@db/q",
         ] {
-            let text = Address::parse(url).map_or_else(|e| e.to_string(), |ok| ok.to_string());
+            let mut text = Address::parse(url).map_or_else(|e| e.to_string(), |ok| ok.to_string());
+            text += &crate::Location::from(PathBuf::from(url)).to_string();
             assert!(!text.contains("hunter2"), "{text}");
         }
     }

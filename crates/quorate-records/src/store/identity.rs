@@ -1,6 +1,6 @@
 //! The check that an answer comes from the store that this place has had before.
 
-use super::{Backend, Missing, Store};
+use super::{Backend, Inner, Missing, Store};
 use crate::{
     error::Error,
     folder::{Folder, blocking},
@@ -18,8 +18,9 @@ use tokio::time::Instant;
 pub(super) struct Known {
     /// The marker's content at first, and then the newest answer's.
     pub(super) seen: Option<Seen>,
-    /// What the marker says, or should have said if it could not be written.
-    pub(super) marked: Option<Seen>,
+    /// What this process has last read or written in the marker.
+    marked: Option<Seen>,
+    has_warned: bool,
     /// The head that was last admitted, with the key of its tags.
     opened: Option<(Vec<u8>, Option<Arc<Tagger>>)>,
     /// A store that has gone back stays refused, even when other writers raise its revision again.
@@ -70,21 +71,8 @@ impl Store {
 
     /// Brings the marker up to date. A gateway with a read-only home serves without one.
     pub fn mark(&self) {
-        let Some(marker) = &self.0.marker else { return };
-        let (seen, is_first) = {
-            let mut known = sync::lock(&self.0.known);
-            let Some(seen) = known.seen.clone().filter(|seen| known.marked.as_ref() != Some(seen))
-            else {
-                return;
-            };
-            let is_first = known.marked.as_ref().is_none_or(|marked| marked.id != seen.id);
-            known.marked = Some(seen.clone());
-            (seen, is_first)
-        };
-        if let Err(error) = blocking(|| marker.write(seen))
-            && is_first
-        {
-            tracing::warn!(%error, "without a marker, a lost store looks like a first start: give --state");
+        if self.0.unmarked().is_some() {
+            blocking(|| self.0.mark());
         }
     }
 
@@ -190,6 +178,35 @@ impl Store {
             self.0.marker.as_ref().map(|marker| format!("remove {} and ", marker.path.display()));
         let (place, marker) = (&self.0.location, marker.unwrap_or_default());
         Error::Lost(format!("{place} {fault}: {cure}; to accept the loss, {marker}start again"))
+    }
+}
+
+impl Inner {
+    fn unmarked(&self) -> Option<Seen> {
+        let known = sync::lock(&self.known);
+        known
+            .seen
+            .clone()
+            .filter(|seen| self.marker.is_some() && known.marked.as_ref() != Some(seen))
+    }
+
+    fn mark(&self) {
+        let (Some(marker), Some(seen)) = (&self.marker, self.unmarked()) else { return };
+        let written = marker.write(seen.clone());
+        let mut known = sync::lock(&self.known);
+        match written {
+            Ok(()) => known.marked = Some(seen),
+            Err(error) if !std::mem::replace(&mut known.has_warned, true) => {
+                tracing::warn!(%error, "without a marker, a lost store looks like a first start: give --state");
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.mark();
     }
 }
 
