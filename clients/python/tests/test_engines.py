@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import os
+import pickle
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +14,7 @@ import pytest
 from fake import FakeCluster, Link
 
 from quorate import AsyncClient, AsyncMandated, Client, EngineError, InvalidError, Mandated, default_engine
+from quorate.errors import UnknownKeyError
 from quorate.home import Home
 
 on_native = pytest.mark.parametrize("engine", ["native"], indirect=True)
@@ -87,3 +89,9 @@ def test_async_classes_take_the_same_arguments(blocking: type, awaited: type) ->
         }
 
     assert calls(awaited) == calls(blocking)
+
+
+def test_errors_cross_processes() -> None:
+    for error in (UnknownKeyError("payroll", 2), InvalidError("text")):
+        copy = pickle.loads(pickle.dumps(error))
+        assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))

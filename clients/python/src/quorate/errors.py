@@ -18,6 +18,16 @@ class QuorateError(Exception):
     #: Whether another coordinator could do better.
     elsewhere = False
 
+    def __reduce__(self) -> tuple[object, ...]:
+        # A pool's workers send errors to their parent, and constructors take other arguments than `args`.
+        return _restore, (type(self), self.args), self.__dict__
+
+
+def _restore(kind: type[QuorateError], args: tuple[object, ...]) -> QuorateError:
+    error = kind.__new__(kind)
+    error.args = args
+    return error
+
 
 class InvalidError(QuorateError):
     """An argument is invalid."""
