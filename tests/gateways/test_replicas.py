@@ -250,3 +250,23 @@ def test_full_disk_stops_only_a_journal(launch: Launcher, cluster: Cluster, full
     eventually(lambda: get(probes, "readyz") == "ok\n")
     eventually(lambda: re.findall(r"disk_failing\{.*\} (\d)", get(probes, "metrics")) == ["0", "0"])
     assert call("decrypt", ciphertext=ciphertext).ok
+
+
+def test_signers_read_which_approvals_a_successor_escapes(cluster: Cluster) -> None:
+    prefix, successor = cluster.give_mandate(), cluster.path / "escaping"
+    cluster.client("key", "create", f"{prefix}k", "--purpose=derive")
+    cluster.operator("key", "require-approval", f"{prefix}k", "--approver=operator-1", "--client=client")
+    keygen = (
+        "client",
+        "keygen",
+        "--dir",
+        successor,
+        "--name=escaping",
+        "--roster",
+        cluster.home / "roster.json",
+    )
+    cluster.operator("client", "add", run(BIN / "quorate", *keygen).stdout.split()[0].decode())
+    give = ("mandate", "give", prefix, "--client=escaping", "--quota=1", "--order-out", successor / "order")
+    cluster.operator(*give)
+    shown = " ".join(cluster.operator("order", "show", successor / "order").decode().split())
+    assert f"key {prefix}k loses its approvals for uses by client escaping" in shown, shown

@@ -2,7 +2,10 @@
 
 use super::{Consequence, Onset, Scene, names};
 use crate::{backup::withdraws, board::replacing_command};
-use quorate_board::{Notice, approvals::Approver};
+use quorate_board::{
+    Notice,
+    approvals::{Approver, Rule},
+};
 use quorate_recovery::BackupOrder;
 use quorate_types::{Action, Grantee, mandate::Mandate, owner::OwnNodes};
 
@@ -12,7 +15,7 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
         Notice::ApprovalRule(rule) if rule.needed > 0 => {
             let who = rule.grantee.as_ref().map_or("every client".into(), Grantee::to_string);
             let what = format!(
-                "can use key {} only with approvals, for which gateways cannot ask",
+                "can use key {} only with approvals, for which of all gateways only the door api can ask",
                 rule.key
             );
             vec![Consequence::new(who, what, Onset::AtOnce)]
@@ -24,7 +27,7 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
         Notice::Mandate(new) => {
             let replaced =
                 mandates.filter(|m| m.prefix == new.prefix && m.revision <= new.revision);
-            replaced.flat_map(|old| mandate_change(old, new)).collect()
+            replaced.flat_map(|old| mandate_change(old, new)).chain(escapes(scene, new)).collect()
         }
         Notice::OwnerRule(_) => scene.own_nodes.iter().flat_map(|own| shapes(scene, own)).collect(),
         // The others take nothing, or state their loss in full, as a freeze does.
@@ -61,6 +64,30 @@ fn shapes(scene: &Scene, own: &OwnNodes) -> Vec<Consequence> {
 pub(super) fn mandate_end(mandate: &Mandate) -> Consequence {
     let what = format!("can no longer make or manage keys under {}", mandate.prefix);
     Consequence::new(&mandate.holder, what, Onset::AtOnce)
+}
+
+/// Names the rules about approvals that a new holder is not under when it takes their keys over.
+fn escapes(scene: &Scene, new: &Mandate) -> Vec<Consequence> {
+    if scene.mandates().any(|(_, old)| old.prefix == new.prefix && old.holder.matches(&new.holder))
+    {
+        return Vec::new();
+    }
+    let covers = |rule: &Rule| rule.grantee.as_ref().is_none_or(|to| to.matches(&new.holder));
+    let rules = scene
+        .approval_rules
+        .iter()
+        .filter(|rule| rule.key.as_str().starts_with(new.prefix.as_str()));
+    let escaped = rules
+        .clone()
+        .filter(|rule| !rules.clone().any(|other| other.key == rule.key && covers(other)));
+    let loss = |rule: &Rule| {
+        let what =
+            format!("loses its approvals for uses by {}, which can take it over", new.holder);
+        let wider = Rule { grantee: Some(new.holder.clone()), ..rule.clone() };
+        Consequence::new(format!("key {}", rule.key), what, Onset::WithEffect)
+            .with_remedy(format!("first run {}", replacing_command(&wider)))
+    };
+    escaped.map(loss).collect()
 }
 
 fn mandate_change(old: &Mandate, new: &Mandate) -> Vec<Consequence> {

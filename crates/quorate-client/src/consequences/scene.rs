@@ -140,11 +140,15 @@ impl Scene {
             self.own_nodes = rule.nodes(&operator.cluster());
         }
         let is_shaped = self.own_nodes.is_some();
-        let (mandates, schedules) = tokio::join!(
+        let (mandates, rules, schedules) = tokio::join!(
             read(is_needed || is_shaped, operator.client().mandates()),
+            read(matches!(notice, Notice::Mandate(_)), operator.client().approval_rules(None)),
             read(is_shaped, operator.schedules(ScheduleScope::All)),
         );
         self.note_mandates(mandates);
+        if matches!(notice, Notice::Mandate(_)) {
+            self.note_rules(rules);
+        }
         self.schedules = self.note("schedules", schedules);
     }
 
