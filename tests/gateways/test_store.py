@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
+import socket
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +21,7 @@ from kmip.pie.exceptions import KmipOperationFailure
 from kmip.pie.objects import SecretData
 
 from authority import Authority
-from harness import BIN, PATIENCE, Argument, Cluster, Launcher, eventually, free_port, run
+from harness import BIN, PATIENCE, Argument, Cluster, Launcher, eventually, free_port, run, write_secret
 from postgres import PASSWORD, Postgres
 from transit_client import ROLE, Transit, start_gateway
 
@@ -282,3 +284,38 @@ def test_database_must_prove_its_name(cluster: Cluster, launch: Launcher, postgr
     assert b"needs --store-key" in store(cluster, "create", url, check=False).stderr
     public = ("--store-key", cluster.create_key())
     assert b"must have the purpose wrap" in store(cluster, "create", url, *public, check=False).stderr
+
+
+def test_new_store_keeps_earlier_revocations(launch: Launcher) -> None:
+    transit = start_gateway(launch, "--state", launch.path / "new" / "state")
+    token = transit.request("PUT", "/auth/approle/login", ROLE, "").json()["auth"]["client_token"]
+    assert transit.request("PUT", "/auth/token/revoke-self", token=token).status_code == 204
+    transit.server.command = (*transit.server.command, "--store", launch.path / "store", "--create-store")
+    transit.server.restart()
+    assert "revoked" in transit.request("PUT", "random", token=token).text
+
+
+def test_database_is_followed_through_its_troubles(
+    cluster: Cluster, launch: Launcher, postgres: Postgres
+) -> None:
+    database, url = new_store(cluster, postgres)
+    password = write_secret(launch.path / "password", "outdated")
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        hosts = f"@127.0.0.1:{frozen.getsockname()[1]},"
+        several = url.replace("@", hosts) + "&connect_timeout=2&target_session_attrs=primary"
+        assert b"has a store already" in store(cluster, "create", several, "--store-key", WRAP).stdout
+    url = url.replace(str(postgres.password), str(password))
+    transit = start_gateway(launch, "--store", url, "--kv-key", WRAP, "--state", launch.path)
+    assert "password authentication failed" in transit.request("GET", "/kv/a").text
+    write_secret(password, PASSWORD)
+    transit.write("/kv/a", key="value")
+
+    # An orderly end leaves the last revision in the marker.
+    transit.server.stop()
+    [marker] = (launch.path / "stores").iterdir()
+    assert json.loads(marker.read_text())["revision"] == 1
+    # Providers do this to a database whose disk is full.
+    postgres.sql(database, f"ALTER DATABASE {database} SET default_transaction_read_only = on")
+    transit.server.start()
+    assert transit.request("PUT", "/kv/a", {"key": "other"}).status_code == 503
+    assert transit.request("GET", "/kv/a").json()["data"] == {"key": "value"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -41,6 +42,9 @@ STEPS: list[tuple[str, str, Any]] = [
     ("GET", "/team/secret/config", None),
     ("LIST", "/team/secret/metadata", None),
     ("GET", "/team/secret/metadata/app/?list=true", None),
+    ("PUT", "/team/secret/data/ada%40example.org/db%3A5432", {"data": {"a": "1"}}),
+    ("LIST", "/team/secret/metadata/ada@example.org", None),
+    ("DELETE", "/team/secret/metadata/ada@example.org/db:5432", None),
     ("DELETE", METADATA, None),
     ("GET", METADATA, None),
     ("LIST", "/team/secret/metadata", None),
@@ -107,9 +111,24 @@ def test_no_secret_goes_without_the_quorum(cluster: Cluster, transit: Transit, k
     with cluster.grant_withdrawn(key):
         for method, action in changes:
             assert transit.request(method, f"/kept/{action}/a", {"versions": [1]}).status_code == 403
+    # Castellan takes a 400 for a success.
+    freeze = json.loads(cluster.operator("--output=json", "freeze", "key", key, "--reason=test"))
+    assert transit.request("PUT", "/kept/data/new", {"data": {"b": "c"}}).status_code == 403
+    cluster.operator("freeze", "lift", freeze["order"])
     assert "secrets and their metadata first" in transit.request("DELETE", "/sys/mounts/kept").text
     assert "already in use" in transit.request("PUT", "/sys/mounts/kept/inner", {"type": "transit"}).text
     role = transit.request("PUT", "/auth/approle/login", ROLE, "").json()["auth"]["client_token"]
     for path in ("/sys/mounts/mine", "/sys/mounts/kept/tune", "/kept/config"):
         assert transit.request("PUT", path, {"type": "kv", "max_versions": 1}, role).status_code == 403
     assert transit.request("GET", "/kept/data/a", token=role).json()["data"]["data"] == {"b": "c"}
+
+
+def test_deletion_holds_beside_writes(transit: Transit) -> None:
+    transit.write("/sys/mounts/raced", type="kv-v2")
+    for name in range(8):
+        transit.write(f"/raced/data/{name}", data={"key": "leaked"})
+        write = ("PUT", f"/raced/data/{name}", {"data": {"key": "new"}})
+        with ThreadPoolExecutor(3) as pool:
+            calls = [write, write, ("DELETE", f"/raced/metadata/{name}", None)]
+            assert all(pool.map(lambda call: transit.request(*call).ok, calls))
+        assert "leaked" not in transit.request("GET", f"/raced/data/{name}?version=1").text

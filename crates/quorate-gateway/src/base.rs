@@ -23,7 +23,9 @@ mod tls;
 mod tokens;
 mod unix_socket;
 
-pub(crate) use backend::{Backend, Created, note_doubt, refuse_alias, refuse_bulky_batch};
+pub(crate) use backend::{
+    Backend, Created, note_doubt, note_order, refuse_alias, refuse_bulky_batch,
+};
 pub(crate) use caller::{keep_caller, name_caller, note_refusal};
 pub(crate) use client_settings::ClientSettings;
 pub(crate) use context::{Protocol, caller_context};

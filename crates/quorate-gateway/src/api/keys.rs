@@ -6,9 +6,11 @@ use super::{
     operations::rfc3339,
     proto::*,
 };
+use crate::base::note_order;
 use crate::base::{Created, Failure, FailureKind, Scheme, rsa_creation_refusal};
 use quorate_client::{
-    Key, KeyName, KeySummary, Millis, Operation, Purpose, Suite,
+    Key, KeyName, KeySummary, KeyVersion, Millis, Operation, Purpose, Suite,
+    types::Grantee,
     types::{
         Disabled, SetAccess, SetKeyState, Tag, TagName, TagValue,
         authority::proof::Claim,
@@ -106,8 +108,8 @@ impl Caller {
                 return Err(CallError::invalid(message));
             }
         }
-        self.change("rotate_key", name, |caller, name| async move {
-            let key = caller.backend().rotate_key(name.as_str()).await?;
+        self.change("rotate_key", name, move |caller, name| async move {
+            let key = caller.backend().rotate_key(name.as_str(), KeyVersion::new(from)).await?;
             Ok(RotateKeyResponse { version: key.version().get() })
         })
         .await
@@ -201,6 +203,8 @@ impl Caller {
         // Orders carry no claims, so the nodes know only the gateway.
         let (key, caller) = (name.as_str(), self.client.claims().to_string());
         tracing::info!(operation, key, caller, "a caller asks to change a key");
+        // The task cannot note that this request must not be repeated.
+        note_order();
         let work = Box::pin(work(self.clone(), name));
         let task = tokio::spawn(async move {
             let _place = place;
@@ -229,8 +233,12 @@ impl Caller {
         }
         if allow_digests {
             // A grant that lists no operations has all but this one. Operators' lists stay.
+            let me = self.backend().client().identity();
+            let is_other_client =
+                |to: &Grantee| matches!(to, Grantee::Client { client, .. } if *client != me);
             let edit = |access: &mut SetAccess| {
-                for grant in access.grants.iter_mut().filter(|grant| grant.operations.is_empty()) {
+                let own = access.grants.iter_mut().filter(|grant| !is_other_client(&grant.to));
+                for grant in own.filter(|grant| grant.operations.is_empty()) {
                     grant.operations = vec![Operation::Sign, Operation::SignDigest];
                 }
             };

@@ -59,7 +59,7 @@ impl Schedule {
 pub(super) async fn rotate(call: &Call) -> Result<Response, KmsError> {
     let named = managed_key(call, &call.parameters::<KeyRequest>()?.key_id).await?;
     require_rotatable(&named, &call.state(&named).await?)?;
-    call.backend.rotate_key(named.name()).await?;
+    call.backend.rotate_key(named.name(), None).await?;
     Ok(reply(&json!({ "KeyId": named.id })))
 }
 
@@ -230,7 +230,7 @@ async fn rotate_if_due(backend: &Backend, listed: &KeySummary) -> Result<(), Kms
     revise(backend, name, Claim::Gives, &note).await?;
     // Another gateway may have been faster. If it is still at work, both get its version.
     if client.key(name).await?.version() == newest.version() {
-        let version = backend.rotate_key(name).await?.version().get();
+        let version = backend.rotate_key(name, None).await?.version().get();
         tracing::info!(key = name, version, "rotated a key by its schedule");
     }
     Ok(())

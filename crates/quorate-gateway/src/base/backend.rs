@@ -17,7 +17,7 @@ mod retired;
 mod second_look;
 
 pub(crate) use managed::Created;
-pub(crate) use second_look::note_doubt;
+pub(crate) use second_look::{note_doubt, note_order};
 
 use super::{Failure, FailureKind, Health};
 use crate::timing::{FILE_CHECK, HEALTH_PAUSE};

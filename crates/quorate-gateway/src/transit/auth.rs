@@ -156,6 +156,10 @@ impl Authenticator {
         });
         let this = Arc::clone(self);
         self.door.spawn(async move {
+            // The other replicas need them also if no token comes here.
+            while this.ledger.adopt_former(now()).await.is_err() {
+                tokio::time::sleep(FILE_CHECK).await;
+            }
             loop {
                 tokio::time::sleep(LEDGER_SWEEP).await;
                 if let Err(error) = this.ledger.sweep(now()).await {

@@ -87,6 +87,24 @@ impl Target<'_> {
 
 impl SecretRequest<'_> {
     pub(super) async fn perform(&self) -> Result<Reply, Failure> {
+        use FailureKind::{
+            Denied, Disabled, Internal, NotFound, Throttled, TooLarge, Unavailable, WrongPurpose,
+        };
+        self.answer().await.map_err(|failure| {
+            // Castellan takes a write for stored unless its status is 403, 500 or 503.
+            let kind = match failure.kind {
+                // The statuses of the mount `kv` are released.
+                kind if self.target.mount.id.is_none() => kind,
+                Disabled => Denied,
+                Throttled => Unavailable,
+                NotFound | WrongPurpose | TooLarge => Internal,
+                kind => kind,
+            };
+            Failure { kind, ..failure }
+        })
+    }
+
+    async fn answer(&self) -> Result<Reply, Failure> {
         if self.target.mount.has_versions {
             return Box::pin(self.perform_with_versions()).await;
         }
@@ -122,15 +140,16 @@ impl SecretRequest<'_> {
                 Change::remove(name)
             }
         };
-        store.write(&[change]).await?;
+        self.secrets.turn(&self.target.mount).await?.commit(&[change]).await?;
         // Like Vault, answer a write or a deletion with 204 and no body.
         Ok(Reply::no_content())
     }
 
     async fn open(&self, path: &str, ciphertext: &[u8]) -> Result<Plaintext, Failure> {
         // Anybody can encrypt to a public key, and so could plant a secret that they know.
-        if self.secrets.backend.ciphertext_key(ciphertext)?.0 != self.secrets.key {
-            let reason = format!("{path} is not encrypted with --kv-key");
+        let (found, own) = (self.secrets.backend.ciphertext_key(ciphertext)?.0, &self.secrets.key);
+        if found != *own {
+            let reason = format!("{path} is not encrypted with --kv-key {own}, but with {found}");
             return Err(Failure::new(FailureKind::Internal, reason));
         }
         Ok(self.client.decrypt(ciphertext, &self.context(path)?).await?)
@@ -212,10 +231,10 @@ pub(crate) fn note_needs(
 
 /// Returns a path as part of a record's name. A path has no `+`, so the mapping is reversible.
 fn encode(path: &str) -> Result<String, Failure> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@:/".contains(&byte);
     if !(1..=MAX_PATH).contains(&path.len()) || !path.bytes().all(is_allowed) {
         return Err(Failure::invalid(format!(
-            "a path has 1 to {MAX_PATH} letters, digits and . _ - /"
+            "a path has 1 to {MAX_PATH} letters, digits and . _ - @ : /"
         )));
     }
     Ok(path.replace('/', "+"))

@@ -291,8 +291,9 @@ fn split_versions(path: &str) -> (&str, Versions) {
 
 /// Removes leading, trailing and doubled slashes, which clients produce when they join paths.
 pub(super) fn normalize(path: &str) -> String {
-    // The slash is the only character of a key's name that URL encoders escape.
-    let path = path.replace("%2F", "/").replace("%2f", "/");
+    // Of the characters of keys' names and secrets' paths, URL encoders escape only these.
+    let escapes = [("%2F", "/"), ("%2f", "/"), ("%40", "@"), ("%3A", ":"), ("%3a", ":")];
+    let path = escapes.iter().fold(path.to_owned(), |path, (from, to)| path.replace(from, to));
     path.split('/').filter(|segment| !segment.is_empty()).collect::<Vec<_>>().join("/")
 }
 

@@ -107,6 +107,19 @@ impl Mandated {
     /// # Errors
     /// [`MandateError`].
     pub async fn rotate(&self, name: &str) -> Result<Key, MandateError> {
+        self.rotate_from(name, None).await
+    }
+
+    /// Rotates a key unless it has a version after `from`. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`MandateError`].
+    #[doc(hidden)]
+    pub async fn rotate_from(
+        &self,
+        name: &str,
+        from: Option<KeyVersion>,
+    ) -> Result<Key, MandateError> {
         let name = &parse(name)?;
         let mut wanted = None;
         for _ in 0..ATTEMPTS {
@@ -119,7 +132,7 @@ impl Mandated {
             let newest = newest?;
             let next = KeyVersion::new(newest.version().get() + 1).unwrap_or(KeyVersion::FIRST);
             let version = *wanted.get_or_insert(next.max(facts.ordered));
-            if newest.version() >= version {
+            if newest.version() >= version || from.is_some_and(|from| newest.version() > from) {
                 return Ok(newest);
             }
             if facts.ordered == version

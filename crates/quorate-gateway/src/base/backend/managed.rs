@@ -6,7 +6,7 @@
 use super::{Backend, second_look::note_order};
 use crate::base::{Failure, FailureKind};
 use quorate_client::{
-    Key, MandateError, Mandated, Millis, Purpose, Suite,
+    Key, KeyVersion, MandateError, Mandated, Millis, Purpose, Suite,
     types::{SetKeyState, authority::proof::Claim},
 };
 
@@ -32,9 +32,13 @@ impl Backend {
         }
     }
 
-    /// Creates the next version of a key, and returns it.
-    pub(crate) async fn rotate_key(&self, name: &str) -> Result<Key, Failure> {
-        let key = self.holder().rotate(name).await?;
+    /// Creates the next version of a key, unless it has one after `from`, and returns the newest.
+    pub(crate) async fn rotate_key(
+        &self,
+        name: &str,
+        from: Option<KeyVersion>,
+    ) -> Result<Key, Failure> {
+        let key = self.holder().rotate_from(name, from).await?;
         if let Some(cached) = self.cache().get_mut(name)
             && cached.newest.version() < key.version()
         {

@@ -172,7 +172,7 @@ pub(super) fn note_key(name: &str, view: Option<View>) {
 }
 
 /// Keeps the running request from being repeated.
-pub(super) fn note_order() {
+pub(crate) fn note_order() {
     with_trace(|trace| trace.has_ordered = true);
 }
 

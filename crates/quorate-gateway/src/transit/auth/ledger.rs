@@ -15,13 +15,17 @@ use quorate_records::{Change, Error, Kind, Missing, Store};
 use std::{
     collections::{HashMap, HashSet},
     fs, io,
-    path::Path,
+    path::{Path, PathBuf},
     sync::Mutex,
 };
+use tokio::sync::OnceCell;
 
 /// The records of tokens.
 pub(super) struct Ledger {
     store: Store,
+    /// The default folder, whose records a `--store` must have before any token passes.
+    former: Option<PathBuf>,
+    adopted: OnceCell<()>,
     /// The records of each owner, as counted by the last sweep and since.
     counts: Mutex<HashMap<String, usize>>,
 }
@@ -44,7 +48,12 @@ impl Ledger {
         has_logins: bool,
     ) -> Result<Self, StartError> {
         let store = match (store, dir) {
-            (Some(store), None) => return Ok(Self { store, counts: Mutex::default() }),
+            (Some(store), None) => {
+                return Ok(Self::new(
+                    store,
+                    Some(door.state_path(DEFAULT)).filter(|dir| dir.exists()),
+                ));
+            }
             (Some(_), Some(_)) => {
                 return Err(StartError::config(
                     "--store replaces --token-dir: copy that folder into it",
@@ -54,7 +63,11 @@ impl Ledger {
                 try_writing(dir).map_err(|e| StartError::io("cannot write to --token-dir", &e))?;
                 door.store(dir.to_owned().into(), Missing::Adopt, None)?
             }
-            (None, None) => door.store(door.state_path(DEFAULT).into(), Missing::Create, None)?,
+            (None, None) => {
+                // If this fails, so does the store, which says why.
+                let _ = durable::create_folder(&door.state_path(""));
+                door.store(door.state_path(DEFAULT).into(), Missing::Create, None)?
+            }
         };
         crate::transit::watch(door, &store).await;
         if has_logins
@@ -63,7 +76,37 @@ impl Ledger {
         {
             tracing::warn!(%error, "tokens can be neither renewed nor revoked: give --store or --token-dir");
         }
-        Ok(Self { store, counts: Mutex::default() })
+        Ok(Self::new(store, None))
+    }
+
+    fn new(store: Store, former: Option<PathBuf>) -> Self {
+        Self { store, former, adopted: OnceCell::new(), counts: Mutex::default() }
+    }
+
+    /// Adds what the store lacks of the default folder, once. Otherwise a new `--store` would bring
+    /// revoked tokens back.
+    pub(super) async fn adopt_former(&self, now: Millis) -> Result<(), Error> {
+        let Some(dir) = &self.former else { return Ok(()) };
+        let adopt = || async {
+            let former = Store::new(dir.clone().into(), Missing::Ignore, None, None)?;
+            let (_, records) = former.changes(Kind::Tokens, None).await?;
+            let ended = ended(&records, now);
+            let live: Vec<_> =
+                records.iter().filter(|record| !ended.contains(&*record.name)).collect();
+            for records in live.chunks(SWEEP_BATCH) {
+                let names: Vec<&str> = records.iter().map(|record| &*record.name).collect();
+                let known = self.store.get_all(&names).await?;
+                let lacking =
+                    records.iter().filter(|record| known.iter().all(|it| it.name != record.name));
+                let writes: Vec<_> =
+                    lacking.map(|record| Change::put(&record.name, &*record.value)).collect();
+                if !writes.is_empty() {
+                    self.store.write(&writes).await?;
+                }
+            }
+            Ok(())
+        };
+        self.adopted.get_or_try_init(adopt).await.copied()
     }
 
     /// Returns the end of a token, or says why it or one of its ancestors has ended.
@@ -73,6 +116,7 @@ impl Ledger {
             let issued_at = Millis(token.issued_at);
             return Err(unauthenticated(format!("it begins at {issued_at}: check the clocks")));
         }
+        self.adopt_former(now).await.map_err(unreadable)?;
         let ids = token.ancestors().iter().map(|(id, _)| *id).chain([token.id]);
         let names: Vec<String> =
             ids.flat_map(|id| [REVOKED, LEASE].map(|kind| name(token, id, kind))).collect();
@@ -117,23 +161,13 @@ impl Ledger {
             Err(Error::Uncreated(_)) => return Ok(()),
             records => records?.1,
         };
-        let leased: HashSet<&str> =
-            records.iter().filter_map(|record| record.name.strip_suffix(LEASE)).collect();
+        let ended = ended(&records, now);
         let mut counts: HashMap<String, usize> = HashMap::new();
-        let mut removals = Vec::new();
-        for record in &records {
-            let is_over = parse(&record.value)
-                .is_some_and(|record| record.keep_until.plus(LEDGER_MARGIN) < now);
-            // A lease outlasts the first end, so its revocation waits for a later sweep.
-            let is_needed =
-                record.name.strip_suffix(REVOKED).is_some_and(|token| leased.contains(token));
-            if is_over && !is_needed {
-                removals.push(Change::remove(&record.name));
-            } else {
-                let owner = record.name.rsplitn(3, '.').last().unwrap_or_default();
-                *counts.entry(owner.to_owned()).or_default() += 1;
-            }
+        for record in records.iter().filter(|record| !ended.contains(&*record.name)) {
+            let owner = record.name.rsplitn(3, '.').last().unwrap_or_default();
+            *counts.entry(owner.to_owned()).or_default() += 1;
         }
+        let removals: Vec<_> = ended.into_iter().map(Change::remove).collect();
         *sync::lock(&self.counts) = counts;
         for removals in removals.chunks(SWEEP_BATCH) {
             self.store.write(removals).await?;
@@ -171,6 +205,19 @@ impl Ledger {
     }
 }
 
+/// Returns the names of the records that no longer matter.
+fn ended(records: &[quorate_records::Record], now: Millis) -> HashSet<&str> {
+    let leased: HashSet<&str> =
+        records.iter().filter_map(|record| record.name.strip_suffix(LEASE)).collect();
+    let has_ended = |record: &&quorate_records::Record| {
+        // A lease outlasts the first end, so its revocation waits for a later sweep.
+        let is_needed =
+            record.name.strip_suffix(REVOKED).is_some_and(|token| leased.contains(token));
+        !is_needed && parse(&record.value).is_some_and(|it| it.keep_until.plus(LEDGER_MARGIN) < now)
+    };
+    records.iter().filter(has_ended).map(|record| &*record.name).collect()
+}
+
 fn try_writing(dir: &Path) -> io::Result<()> {
     let probe = dir.join(format!("probe.{:016x}.draft", rand::random::<u64>()));
     durable::create(&probe, 0o644)?;
@@ -202,7 +249,7 @@ const LEASE: &str = "lease";
 const REVOKED: &str = "revoked";
 /// Records of one role or listed token, so that none can fill the disk.
 const MAX_RECORDS: usize = 100_000;
-/// Removals of one commit, for which other writers wait.
+/// Changes of one commit, for which other writers wait.
 const SWEEP_BATCH: usize = 1000;
 
 #[cfg(test)]
@@ -217,7 +264,7 @@ mod tests {
 
     fn ledger_in(dir: &Path) -> Ledger {
         let store = Store::new(dir.to_owned().into(), Missing::Adopt, None, None);
-        Ledger { store: store.unwrap(), counts: Mutex::default() }
+        Ledger::new(store.unwrap(), None)
     }
 
     const START: Millis = Millis(1_800_000_000_000);

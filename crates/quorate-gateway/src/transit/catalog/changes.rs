@@ -93,7 +93,7 @@ impl Catalog {
     pub(in crate::transit) async fn rotate(&self, key: &Key) -> Result<Key, Failure> {
         let name = key.name().as_str();
         let _turn = self.turn(name).lock_owned().await;
-        self.backend.rotate_key(name).await
+        self.backend.rotate_key(name, None).await
     }
 
     /// Rotates a key whose newest version has outlived `auto_rotate_period`. A rotation that fails or
@@ -109,7 +109,7 @@ impl Catalog {
         let rotation = tokio::spawn(async move {
             let _turn = turn.lock_owned().await;
             let result = match backend.fresh_key(&name).await {
-                Ok(key) if is_due(&key) => backend.rotate_key(&name).await,
+                Ok(key) if is_due(&key) => backend.rotate_key(&name, Some(key.version())).await,
                 // Another gateway was first.
                 other => other,
             };
@@ -191,7 +191,7 @@ impl Catalog {
         self.backend.create_key(&name, Purpose::Derive, Purpose::Derive.suite()).await?;
         let mut newest = self.backend.fresh_key(&name).await?;
         while newest.version() < key.version() {
-            newest = self.backend.rotate_key(&name).await?;
+            newest = self.backend.rotate_key(&name, None).await?;
         }
         self.align_companion(&self.backend.fresh_state(key.name().as_str()).await?).await?;
         self.backend.key_version(&name, key.version().get()).await

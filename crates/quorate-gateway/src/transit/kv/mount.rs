@@ -11,7 +11,7 @@ use crate::{
         unsupported,
     },
 };
-use quorate_records::{Change, Kind, Record};
+use quorate_records::{Change, Kind, Record, Turn};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -148,6 +148,19 @@ impl Secrets {
         enabled.chain([Ok(Mount::new(BUILT_IN, None, false))]).collect()
     }
 
+    /// Waits for the other writers, one of whom may have disabled the mount since it was read.
+    pub(super) async fn turn(&self, mount: &Mount) -> Result<Turn<'_>, Failure> {
+        let mut turn = self.store.turn().await?;
+        if let Some(name) = record_name(&mount.path).filter(|_| mount.id.is_some()) {
+            let stored =
+                turn.get(&name).await?.map(|value| Mount::parse(&name, &value)).transpose()?;
+            if stored.is_none_or(|stored| stored.id != mount.id) {
+                return Err(Failure::invalid("the mount is gone"));
+            }
+        }
+        Ok(turn)
+    }
+
     /// Changes a mount's record, unless another request has removed it.
     pub(super) async fn revise(
         &self,
@@ -155,9 +168,8 @@ impl Secrets {
         edit: impl FnOnce(&mut Mount) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let name = record_name(&mount.path).expect("the path was checked");
-        let mut turn = self.store.turn().await?;
-        let value = turn.get(&name).await?.ok_or_else(|| Failure::invalid("the mount is gone"))?;
-        let mut mount = Mount::parse(&name, &value)?;
+        let mut turn = self.turn(mount).await?;
+        let mut mount = Mount::parse(&name, &turn.get(&name).await?.unwrap_or_default())?;
         edit(&mut mount)?;
         turn.commit(&[mount.to_change()]).await?;
         Ok(())

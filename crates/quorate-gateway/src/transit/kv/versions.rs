@@ -39,7 +39,8 @@ impl SecretRequest<'_> {
             ("metadata", Verb::Delete) => {
                 if let Some(history) = self.history(path).await? {
                     self.ask_quorum(path, Some(&history)).await?;
-                    self.secrets.store.write(&[Change::remove(self.name(path)?)]).await?;
+                    let turn = self.secrets.turn(&self.target.mount).await?;
+                    turn.commit(&[Change::remove(self.name(path)?)]).await?;
                 }
                 Ok(Reply::no_content())
             }
@@ -222,7 +223,7 @@ impl SecretRequest<'_> {
         edit: impl FnOnce(&mut History) -> Result<(), Failure>,
     ) -> Result<History, Failure> {
         let name = self.name(path)?;
-        let mut turn = self.secrets.store.turn().await?;
+        let mut turn = self.secrets.turn(&self.target.mount).await?;
         let stored = turn.get(&name).await?;
         let mut history =
             stored.as_deref().map_or_else(|| Ok(History::new(now())), History::parse)?;
