@@ -127,3 +127,12 @@ async fn damaged_copy_makes_no_store() {
     let partial = Store::new(root.join("new").into(), Missing::Adopt, None, None).unwrap();
     assert!(refusal(&partial).await.contains("has not ended"));
 }
+
+#[test]
+fn format_of_a_copy_is_pinned() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, include_str!("copy/v1.jsonl")).unwrap();
+    let copied = examine(file.path()).unwrap();
+    assert_eq!(copied.records, [(Kind::Secrets, 1)].into());
+    assert_eq!(copied.needs, [("kes".to_owned(), 2)].into());
+}

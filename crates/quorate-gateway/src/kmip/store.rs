@@ -83,7 +83,7 @@ impl Store {
                 Some(name) => objects.named(name).filter(|object| matches(object)).collect(),
                 None => objects.all().filter(|object| matches(object)).collect(),
             };
-            found.sort_by_key(|object| Reverse(object.sequence));
+            found.sort_by_key(|object| (Reverse(object.sequence), &object.id));
             found.into_iter().map(|object| object.id.clone()).collect()
         })
         .await

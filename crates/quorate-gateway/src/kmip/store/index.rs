@@ -1,13 +1,13 @@
 //! The objects in memory, by identifier and by name.
 
 use crate::kmip::object::Object;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 #[derive(Default)]
 pub(super) struct Objects {
-    by_id: BTreeMap<String, Object>,
+    by_id: HashMap<String, Object>,
     /// The identifiers under each Name Value, also those of destroyed objects.
-    by_name: BTreeMap<String, BTreeSet<String>>,
+    by_name: HashMap<String, BTreeSet<String>>,
     next_sequence: u64,
 }
 
