@@ -89,6 +89,17 @@ impl Tap {
     /// If a call is missing, is not listed, or depends on another of its round.
     #[track_caller]
     pub fn expect<T>(&self, rounds: &str, action: impl FnOnce() -> T) -> T {
+        match self.attempt(rounds, action) {
+            Ok(result) => result,
+            Err(offences) => panic!("{offences}"),
+        }
+    }
+
+    /// Runs `action` as [`Self::expect`] does.
+    ///
+    /// # Errors
+    /// The offences for which that panics.
+    pub fn attempt<T>(&self, rounds: &str, action: impl FnOnce() -> T) -> Result<T, String> {
         let parsed = rounds.split('|').map(parse_round).collect();
         self.script.send_modify(|script| {
             (script.rounds, script.seen, script.offences) = (Some(parsed), Vec::new(), Vec::new());
@@ -100,8 +111,10 @@ impl Tap {
             script.offences.extend(missing.map(|method| format!("{method} is missing")));
             (seen, offences) = (script.seen.clone(), script.offences.clone());
         });
-        assert!(offences.is_empty(), "expected {rounds}, got {}: {offences:?}", seen.join(" "));
-        result
+        if offences.is_empty() {
+            return Ok(result);
+        }
+        Err(format!("expected {rounds}, got {}: {offences:?}", seen.join(" ")))
     }
 }
 

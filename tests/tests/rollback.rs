@@ -84,7 +84,9 @@ fn rolled_back_node_never_answers_and_is_replaced() {
         assert_eq!(ok(&cluster.decrypt(&ciphertext)).as_bytes(), PLAINTEXT);
         let status = status(&cluster, 3);
         assert_ne!(status["state"], "serving", "{status}");
-        if status["quarantine"] == "rolled_back" {
+        // The coordinator raises the alarm before the node has had its peers' reports.
+        let has_reports = status["detail"].as_str().is_some_and(|text| text.contains("has seen"));
+        if status["quarantine"] == "rolled_back" && has_reports {
             break status;
         }
         assert!(begun.elapsed() < Duration::from_secs(20), "{status}");
