@@ -330,11 +330,12 @@ def test_versions_are_published_ahead_and_retired(cluster: RealCluster, client: 
         client.verify("ahead", b"early", signature, version=1)
 
 
+@on_both
 def test_a_batch_of_three_hundred_is_signed(client: Client) -> None:
-    """More pairs than one request draws, and one request to sign."""
+    """More pairs than one request draws. The native engine signs in two requests, each with its signers."""
     messages = [f"row {i}".encode() for i in range(300)]
     signatures, report = client.sign_batch("release", messages, CONTEXT)
-    assert len(report.nodes) == 3 and report.liars == []
+    assert len(report.nodes) in ((3,) if client.engine == "pure" else (3, 4, 5)) and report.liars == []
     key = Ed25519PublicKey.from_public_bytes(client.key("release").public_key)
     for message, signature in zip(messages, signatures, strict=True):
         key.verify(signature, message)

@@ -93,5 +93,5 @@ def test_async_classes_take_the_same_arguments(blocking: type, awaited: type) ->
 
 def test_errors_cross_processes() -> None:
     for error in (UnknownKeyError("payroll", 2), InvalidError("text")):
-        copy = pickle.loads(pickle.dumps(error))
+        copy = pickle.loads(pickle.dumps(error))  # noqa: S301
         assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
