@@ -417,7 +417,7 @@ def test_used_up_limit_states_its_end(api: Api, cluster: Cluster) -> None:
     key = cluster.create_key("derive")
     cluster.grant(key, "--per-day=1")
     request = ("-si", f"{api.url}/v1/derive", "-d", json.dumps({"key": key, "input": "YQ=="}))
-    eventually(lambda: b"\r\nRetry-After: " in run(program("curl"), *request).stdout)
+    eventually(lambda: b"\r\nretry-after: " in run(program("curl"), *request).stdout)
 
 
 def test_tokens_are_required_and_replaceable(launch: Launcher) -> None:

@@ -72,6 +72,9 @@ pub(super) async fn serve_connection(
     door: Door,
 ) -> io::Result<()> {
     let is_unix = peer.address.is_none();
+    // Clients of other systems may know only their spelling, such as MongoDB's of `Content-Length`.
+    // Those of our own protocols were written against lower case.
+    let has_capitals = !matches!(door.name(), "api" | "metrics");
     let stream = if is_unix { socket_authority::repair(stream) } else { stream };
     let first_request = Arc::new(Notify::new());
     let arrived = Arc::clone(&first_request);
@@ -93,7 +96,7 @@ pub(super) async fn serve_connection(
             std::future::pending::<()>().await;
         }
     };
-    let builder = connection_builder();
+    let builder = connection_builder(has_capitals);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         result = &mut connection => {
@@ -124,13 +127,12 @@ async fn respond(
     Ok(response.map(|body| meter.response(body)))
 }
 
-fn connection_builder() -> auto::Builder<TokioExecutor> {
+fn connection_builder(has_capitals: bool) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     // A connection can speak either version of HTTP, so both get limits.
     builder
         .http1()
-        // Some clients know only the usual spelling, such as MongoDB's of `Content-Length`.
-        .title_case_headers(true)
+        .title_case_headers(has_capitals)
         .timer(TokioTimer::new())
         .header_read_timeout(CONNECTION_IDLE)
         .max_buf_size(MAX_HEAD.into());
