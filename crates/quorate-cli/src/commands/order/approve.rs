@@ -32,7 +32,7 @@ pub(crate) struct OrderApprove {
     /// For a roster: void the orders that leaving operators have signed since it was written
     #[arg(long)]
     pub(crate) void_late_orders: bool,
-    /// For a plan: sign only if it does exactly what this file states
+    /// For a plan: sign only if its description matches this file's
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<std::path::PathBuf>,
 }
