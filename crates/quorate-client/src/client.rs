@@ -2,6 +2,7 @@
 
 pub(crate) mod builder;
 mod disks;
+pub(crate) mod knowledge;
 mod overview;
 mod routing;
 mod tls_root;

@@ -59,6 +59,8 @@ mod trust;
 mod workload;
 
 pub use board::{MandateError, Mandated};
+#[doc(hidden)] // Python's engine opens a client again after a fork
+pub use client::knowledge::Knowledge;
 pub use client::{Client, builder::ClientBuilder};
 pub use consequences::{Consequence, Onset};
 #[doc(hidden)] // the command reads and writes these files too

@@ -1,7 +1,7 @@
 //! The options and the construction of a client.
 
 use crate::{
-    client::{Client, Inner},
+    client::{Client, Inner, knowledge::Knowledge},
     disk::{detour::DetourFile, home::Home, journal::Journal, pins::Pins, statements::Statements},
     error::{Error, kind},
     network::{api::NodesTransport, routes::Routes, transport::Transport},
@@ -28,6 +28,8 @@ use zeroize::Zeroizing;
 #[derive(Default)]
 pub struct ClientBuilder {
     home: Option<PathBuf>,
+    opened_home: Option<Home>,
+    knowledge: Option<Knowledge>,
     state: Option<PathBuf>,
     journal: Option<PathBuf>,
     passphrase: Option<Zeroizing<Vec<u8>>>,
@@ -49,6 +51,22 @@ impl ClientBuilder {
     #[must_use]
     pub fn home(mut self, dir: impl Into<PathBuf>) -> Self {
         self.home = Some(dir.into());
+        self
+    }
+
+    /// Uses a home that is already open. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn opened_home(mut self, home: Home) -> Self {
+        self.opened_home = Some(home);
+        self
+    }
+
+    /// Starts with what an earlier client of the same home knew. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn knowledge(mut self, knowledge: Knowledge) -> Self {
+        self.knowledge = Some(knowledge);
         self
     }
 
@@ -172,6 +190,7 @@ impl ClientBuilder {
         let state = self.state.take();
         let home =
             self.home.take().map(|dir| Home::open_with_state(dir, state.as_deref())).transpose()?;
+        let home = home.or(self.opened_home.take());
         if let Some(home) = &home {
             quorate_rpc::keep_addresses_in(home.written_dir());
         }
@@ -183,7 +202,7 @@ impl ClientBuilder {
             (None, Some(home)) => home.identity(self.passphrase.as_deref().map(|p| &p[..]))?,
             (None, None) => return Err(missing("an identity")),
         };
-        let cluster = match (self.cluster.take(), &home) {
+        let mut cluster = match (self.cluster.take(), &home) {
             (Some(cluster), _) => cluster,
             (None, Some(home)) => home.cluster().clone(),
             (None, None) => return Err(missing("a cluster")),
@@ -197,6 +216,15 @@ impl ClientBuilder {
             }
             None => home.as_ref().map(|home| home.statements(clock)).unwrap_or_default(),
         });
+        let mut pins = home.as_ref().map_or_else(Pins::memory, Home::pins);
+        if let Some(known) = self.knowledge.take() {
+            // Of two chains that conflict, the home's counts: its owner may have settled a fork.
+            if let Ok(Some(longer)) = cluster.extended(known.cluster.chain()) {
+                cluster = longer;
+            }
+            statements.inherit(known.statements);
+            pins = known.pins;
+        }
         let routes = self.routes(&identity, &cluster, home.as_ref(), &statements)?;
         // Nodes accept no request for longer, so a longer wait would be useless.
         let longest = Duration::from_millis(u64::from(MAX_TTL));
@@ -216,7 +244,7 @@ impl ClientBuilder {
             demands: KnownDemands::default(),
             grant_ends: GrantEnds::default(),
             is_reader: false.into(),
-            pins: home.as_ref().map_or_else(Pins::memory, Home::pins),
+            pins,
             owner_pin: crate::disk::owner_rule::OwnerPin::new(home.as_ref()),
             journal: Journal::configured(self.journal, home.as_ref().map(Home::dir))?,
             identity,

@@ -297,6 +297,19 @@ impl Home {
         &self.renew
     }
 
+    /// Replaces the setting `renew` in memory. Not a stable interface.
+    #[doc(hidden)]
+    pub fn set_renew(&mut self, command: Vec<String>) {
+        self.renew = command;
+    }
+
+    /// Replaces the setting `coordinators` in memory. Not a stable interface.
+    #[doc(hidden)]
+    pub fn set_coordinators(&mut self, endpoints: Vec<String>) {
+        self.config.coordinators =
+            endpoints.into_iter().map(|endpoint| CoordinatorAddress { endpoint }).collect();
+    }
+
     /// Returns the home's verified roster chain.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {

@@ -1,10 +1,11 @@
 //! Pins: the verified records and orders by which the client detects a later substitution or
 //! rollback.
 
+mod copies;
 mod listing;
 pub(crate) mod remains;
 
-use self::listing::Listing;
+use self::{copies::Copies, listing::Listing};
 use crate::{
     disk::{file, state_folder},
     error::PinError,
@@ -20,7 +21,7 @@ use quorate_witness::{AuditedLog, NodeLog};
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 /// A version's public key and the newest record that proved it.
@@ -128,14 +129,15 @@ pub(crate) struct Memory {
     /// The listing of each folder, by its position.
     listings: BTreeMap<usize, Listing>,
     may_share_listings: bool,
+    copies: Copies,
 }
 
-/// The store of pins: one file for each, or memory if no folder is writable.
-#[derive(Debug, Default)]
+/// The store of pins: one file for each, or memory if no folder is writable. Clones share it.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Pins {
     /// The folders that are searched, in order. Only the first is written to.
     dirs: Vec<PathBuf>,
-    memory: Mutex<Memory>,
+    memory: Arc<Mutex<Memory>>,
 }
 
 impl Pins {
@@ -146,6 +148,13 @@ impl Pins {
 
     pub(crate) fn in_folders(dirs: Vec<PathBuf>) -> Self {
         Self { dirs, ..Self::default() }
+    }
+
+    /// Keeps copies of the files from now on, for reads that are denied later.
+    pub(crate) fn copy_folders(&self) {
+        for dir in &self.dirs {
+            self.lock().copies.add_folder(dir);
+        }
     }
 
     pub(crate) fn get(&self, name: &KeyName, version: KeyVersion) -> Result<Option<Pin>, PinError> {
@@ -290,14 +299,19 @@ impl Pins {
         let pinned = memory.keys.range((name.clone(), KeyVersion::FIRST)..);
         let in_memory =
             pinned.map_while(|((n, version), _)| (n == name).then_some(*version)).last();
-        Ok(stored.max(in_memory))
+        Ok(stored.max(in_memory).max(memory.copies.newest(&key)))
     }
 
     /// Reads a pin from the first folder that has its file.
     fn read<F: Format>(&self, file: &str) -> Result<Option<F>, PinError> {
         for dir in &self.dirs {
             let path = dir.join(file);
-            let Some(text) = file::read(&path, MAX_PIN)? else { continue };
+            let text = match file::read(&path, MAX_PIN) {
+                Ok(text) => text,
+                Err(error) => self.lock().copies.recall(dir, file, error)?.map(Into::into),
+            };
+            let Some(text) = text else { continue };
+            self.lock().copies.note(dir, file, Some(text.as_str()));
             let read = armor::read(TITLE, &text);
             // A damaged pin is an error. Treating it as absent would allow a substitution.
             return read.map(Some).map_err(|error| PinError::Format { path, error });
@@ -311,6 +325,9 @@ impl Pins {
         let text = armor::write(TITLE, pin);
         let written = file::private_dir(dir)
             .and_then(|()| file::replace(&dir.join(file), text.as_bytes(), 0o644));
+        if written.is_ok() {
+            self.lock().copies.note(dir, file, Some(text.as_str()));
+        }
         Ok(state_folder::unless_unwritable(written)?)
     }
 

@@ -72,8 +72,9 @@ pub(crate) struct Statements {
     refreshing: Arc<tokio::sync::Mutex<()>>,
 }
 
-#[derive(Debug, Default)]
-struct Cache {
+/// The statements in memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Cache {
     statements: Vec<SignedMembership>,
     /// Renewed statements that could not be written, by group.
     unwritten: BTreeMap<GroupName, SignedMembership>,
@@ -106,6 +107,18 @@ impl Statements {
     /// Uses the statements that a workload gets for its token.
     pub(crate) fn from_workload(renewal: Renewal, clock: fn() -> Millis) -> Self {
         Self { workload: Some(Arc::new(renewal)), clock, ..Self::default() }
+    }
+
+    pub(crate) fn cached(&self) -> Cache {
+        self.lock().clone()
+    }
+
+    /// Starts with an earlier client's statements, if their folder cannot be read.
+    pub(crate) fn inherit(&self, cache: Cache) {
+        let is_unreadable = self.dir.as_ref().is_some_and(|dir| dir.read_dir().is_err());
+        if is_unreadable && !cache.statements.is_empty() {
+            *self.lock() = cache;
+        }
     }
 
     /// Replaces the cluster's denial by its cause, if a workload has no statement.

@@ -15,6 +15,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// "No child processes", which has this number on Linux, macOS and the BSDs.
+const ECHILD: i32 = 10;
+
 /// Runs a program with its arguments and reads the statement that it prints.
 pub(super) fn run(command: &[String]) -> Result<SignedMembership, StatementError> {
     let [program, arguments @ ..] = command else { return Err(failed("is empty")) };
@@ -48,8 +51,12 @@ pub(super) fn run(command: &[String]) -> Result<SignedMembership, StatementError
 fn wait(child: &mut Child, end: Instant) -> Result<ExitStatus, StatementError> {
     // The standard library has no wait with a time limit, hence the polling.
     loop {
-        if let Some(status) = child.try_wait().map_err(failed)? {
-            return Ok(status);
+        match child.try_wait() {
+            Ok(None) => {}
+            Ok(Some(status)) => return Ok(status),
+            // A program that ignores `SIGCHLD` or reaps all children leaves only the output to judge.
+            Err(error) if error.raw_os_error() == Some(ECHILD) => return Ok(ExitStatus::default()),
+            Err(error) => return Err(failed(error)),
         }
         if left(end).is_zero() {
             let _ = child.kill();
