@@ -18,19 +18,20 @@ export QUORATE_BIN PATH=$venv/bin:$PATH PYTHONDONTWRITEBYTECODE=1 QUORATE_ENGINE
     { cat "$work/log"; exit 1; }
 python -m pip install --quiet --disable-pip-version-check --root-user-action ignore --no-deps --no-index \
     --target "$work/site" "$work"/*.whl
-pytest=(env "PYTHONPATH=$work/site" timeout --foreground --kill-after 5 "${QUORATE_PYTHON_SECONDS:-600}")
-pytest+=(python -m pytest -q -p no:cacheprovider)
+# The limit only ends a run that hangs: a slow machine under load must not reach it.
+pytest=(env "PYTHONPATH=$work/site" timeout --foreground --kill-after 5 "${QUORATE_PYTHON_SECONDS:-3600}")
+pytest+=(python -m pytest -q -p no:cacheprovider --durations 10 -o faulthandler_timeout=600)
 if [ $# -gt 0 ]; then
     "${pytest[@]}" "$@"
     exit
 fi
 
-sources=(--no-cache --config pyproject.toml . ../grpcio ../../tests/{book,api,distance,mutants})
+sources=(--no-cache --config pyproject.toml . ../grpcio ../../tests/{book,api,compat,distance,mutants,tiers})
 ruff check "${sources[@]}"
 ruff format --check "${sources[@]}"
 
 # The tests with a real cluster often wait, so the others run beside them.
-real=(tests/test_cluster.py tests/test_native.py tests/test_oaep_cluster.py) status=0
+real=(tests/test_{cluster,fallback,native,oaep_cluster,processes}.py) status=0
 "${pytest[@]}" "${real[@]}" >"$work/log" 2>&1 &
 mypy --cache-dir "$work/mypy" && "${pytest[@]}" "${real[@]/#/--ignore=}" || status=$?
 wait $! || status=$?

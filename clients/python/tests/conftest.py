@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from real import RealCluster
@@ -36,3 +38,14 @@ def client(cluster: RealCluster, engine: str) -> Iterator[Client]:
     with Client.open(cluster.home) as client:
         assert client.engine == engine
         yield client
+
+
+@pytest.fixture
+def home(cluster: RealCluster, tmp_path: Path) -> Path:
+    """A private copy of the client's home, without pins."""
+    copy = tmp_path / "home"
+    copy.mkdir(mode=0o700)
+    (copy / "pins").mkdir()
+    for name in ("quorate.toml", "identity.key", "roster.json"):
+        shutil.copy(cluster.home / name, copy)
+    return copy

@@ -1,6 +1,6 @@
 //! Wakes an event loop through a socket, without entering the interpreter.
 
-use crate::process::lock;
+use crate::process::{Local, Threads, lock};
 use pyo3::prelude::*;
 use std::{
     io::{Read, Write},
@@ -11,7 +11,7 @@ use std::{
 
 /// A file descriptor that is readable while calls have events for a loop.
 #[pyclass(frozen, module = "quorate._native")]
-pub(crate) struct Bell(pub(crate) Arc<Wire>);
+pub(crate) struct Bell(pub(crate) Local<Arc<Wire>>);
 
 /// Both ends of the socket live equally long, so no write causes `SIGPIPE`.
 pub(crate) struct Wire {
@@ -27,18 +27,25 @@ impl Bell {
     fn new() -> PyResult<Self> {
         let (reader, writer) = UnixStream::pair()?;
         reader.set_nonblocking(true)?;
-        Ok(Self(Arc::new(Wire { reader, writer, tokens: Mutex::default() })))
+        let wire = Wire { reader, writer, tokens: Mutex::default() };
+        Ok(Self(Local::new(Threads::running()?, Arc::new(wire))))
+    }
+
+    /// Returns whether the bell belongs to a runtime that this process no longer has.
+    fn is_lost(&self) -> bool {
+        self.0.get().is_none()
     }
 
     fn fileno(&self) -> i32 {
-        self.0.reader.as_raw_fd()
+        self.0.get_unchecked().map_or(-1, |wire| wire.reader.as_raw_fd())
     }
 
     /// Returns the tokens of the calls that have rung since the last time.
     fn rung(&self) -> Vec<u64> {
-        let mut tokens = lock(&self.0.tokens);
+        let Some(wire) = self.0.get() else { return Vec::new() };
+        let mut tokens = lock(&wire.tokens);
         // A loop may also call this when there is nothing to read.
-        let _ = (&self.0.reader).read_exact(&mut [0]);
+        let _ = (&wire.reader).read_exact(&mut [0]);
         mem::take(&mut *tokens)
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     bell::{Bell, Wire},
     failure::Failure,
-    process::{Local, lock, runtime},
+    process::{Local, Threads, lock},
     values::Secret,
 };
 use pyo3::{IntoPyObjectExt, prelude::*};
@@ -36,16 +36,21 @@ impl<T: for<'py> IntoPyObject<'py> + Send + 'static> Output for T {}
 
 impl Call {
     pub(crate) fn start<T: Output, F>(
-        py: Python<'_>,
+        threads: Threads,
         work: impl FnOnce(Events, Input) -> F + Send + 'static,
-    ) -> PyResult<Self>
+    ) -> Self
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let (events, (input, replies)) = (Events::default(), mpsc::unbounded_channel());
         let (sender, ending) = (events.clone(), Ending(Some(events.clone())));
-        let task = runtime(py)?.spawn(async move { ending.send(work(sender, replies).await) });
-        Ok(Self(Local::new(Running { events, input, task: task.abort_handle() })))
+        let ticket = threads.gate().ticket();
+        let task = threads.runtime.spawn(async move {
+            let result = work(sender, replies).await;
+            drop(ticket);
+            ending.send(result);
+        });
+        Self(Local::new(threads, Running { events, input, task: task.abort_handle() }))
     }
 }
 
@@ -60,11 +65,14 @@ impl Call {
         token: u64,
     ) -> PyResult<Option<Py<PyAny>>> {
         let Some(running) = self.0.get() else {
-            return ("failed", Failure::inherited()).into_py_any(py).map(Some);
+            let is_inherited = self.0.owner.is_inherited();
+            let failure = if is_inherited { Failure::inherited() } else { Failure::cut_off() };
+            return ("failed", failure).into_py_any(py).map(Some);
         };
         let mut queue = lock(&running.events.0.queue);
         let event = queue.events.pop_front();
-        queue.bell = bell.filter(|_| event.is_none()).map(|bell| (Arc::clone(&bell.0), token));
+        let wire = bell.filter(|_| event.is_none()).and_then(|bell| bell.0.get().cloned());
+        queue.bell = wire.map(|wire| (wire, token));
         drop(queue);
         event.map(|event| event(py)).transpose()
     }

@@ -4,14 +4,15 @@ use crate::{
     call::Call,
     failure::Failure,
     holder::Holder,
-    session::{Session, Settings},
+    session::Session,
+    settings::Settings,
     signing::{Batch, rsa_message},
     streams,
     values::{OaepFields, Opened, Secret, decode, encode, key_version, look_up, nodes, records},
 };
 use pyo3::{exceptions::PyValueError, prelude::*};
 use quorate_client::{AskApproval, Claims, ToUnwrap, ToWrap, Wrapped, types::RosterChain};
-use std::{num::NonZeroU32, path::PathBuf, time::Duration};
+use std::{num::NonZeroU32, time::Duration};
 
 /// A key's name or alias, and perhaps a version.
 type Named = (String, Option<NonZeroU32>);
@@ -25,14 +26,8 @@ pub(crate) struct Engine(Session);
 #[pymethods]
 impl Engine {
     #[new]
-    fn new(
-        home: PathBuf,
-        state: Option<PathBuf>,
-        journal: Option<PathBuf>,
-        seed: Secret,
-        timeout: Duration,
-    ) -> Self {
-        Self(Session::new(Settings { home, state, journal, seed, timeout }))
+    fn new(settings: Settings) -> Self {
+        Self(Session::new(settings))
     }
 
     fn with_claims(&self, claims: Vec<(String, String)>) -> PyResult<Self> {

@@ -27,6 +27,10 @@ impl Failure {
         )
     }
 
+    pub(crate) fn cut_off() -> Self {
+        Self::new("PartyError", &"the program has closed the call's connection", &json!({}))
+    }
+
     pub(crate) fn unfinished() -> Self {
         Self::new("QuorateError", &"internal error: the call ended without a result", &json!({}))
     }

@@ -12,11 +12,14 @@
 
 mod bell;
 mod call;
+mod descriptors;
 mod engine;
 mod failure;
+mod gate;
 mod holder;
 mod process;
 mod session;
+mod settings;
 mod signing;
 mod streams;
 mod values;
@@ -32,6 +35,9 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<call::Call>()?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<holder::Holder>()?;
+    module.add_function(wrap_pyfunction!(process::is_running, module)?)?;
+    module.add_function(wrap_pyfunction!(process::start, module)?)?;
+    module.add_function(wrap_pyfunction!(process::settle, module)?)?;
     module.add_function(wrap_pyfunction!(process::before_fork, module)?)?;
     module.add_function(wrap_pyfunction!(process::after_fork_in_parent, module)?)?;
     module.add_function(wrap_pyfunction!(process::after_fork_in_child, module)?)?;

@@ -1,83 +1,94 @@
-//! The runtime of this process, and what a `fork` does to it.
+//! The runtime of this process, which is lost at a `fork` and when the program closes its descriptors.
 //!
-//! A child has its parent's memory, but none of its threads. So it neither uses nor drops what the
-//! parent has made. The SDK also has caches for the whole process, which a child does use: a fork
-//! waits until no thread can hold their locks.
+//! What belongs to a lost runtime is never run or dropped, and the next call starts a new one. The SDK
+//! also has caches for the whole process, which a child does use: a fork waits until no thread can
+//! hold their locks.
 
+use crate::{
+    descriptors::Descriptors,
+    gate::{Gate, SETTLE_PATIENCE},
+};
 use pyo3::prelude::*;
 use std::{
+    cell::Cell,
     io, mem,
+    os::fd::RawFd,
+    panic,
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU32, Ordering},
+        mpsc,
     },
+    thread,
     time::Duration,
 };
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Runtime};
 
-/// Locked only under the interpreter's lock, and so never during a fork. A static is not dropped,
-/// so the end of the process waits for no task.
-static THREADS: Mutex<Option<Local<Threads>>> = Mutex::new(None);
+/// All runtimes of this process and its ancestors, oldest first. Locked only under the interpreter's
+/// lock, and so never during a fork. None is dropped, so the end of the process waits for no task.
+static STARTED: Mutex<Vec<Threads>> = Mutex::new(Vec::new());
 /// The number of forks that lead to this process. A process ID alone can repeat in a descendant.
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
-/// A value that only the process which has made it uses and drops.
-pub(crate) struct Local<T> {
-    owner: (u32, u32),
-    value: Option<T>,
+thread_local! {
+    /// The state of the runtime to which this thread belongs.
+    static OWN: Cell<Option<&'static State>> = const { Cell::new(None) };
 }
 
-impl<T> Local<T> {
-    pub(crate) fn new(value: T) -> Self {
-        Self { owner: this_process(), value: Some(value) }
-    }
-
-    /// Returns the value, or `None` in a descendant.
-    pub(crate) fn get(&self) -> Option<&T> {
-        self.value.as_ref().filter(|_| self.owner == this_process())
-    }
+/// Returns whether this process has a runtime that is not lost.
+#[pyfunction]
+pub(crate) fn is_running() -> bool {
+    Threads::running().is_ok()
 }
 
-impl<T> Drop for Local<T> {
-    fn drop(&mut self) {
-        if self.owner != this_process() {
-            // A drop could take a lock, or remove the parent's sockets from the poller that both share.
-            mem::forget(self.value.take());
-        }
+/// Starts a runtime unless one runs. Its threads inherit the caller's signal mask, and its poller
+/// gets descriptors above `floor`.
+#[pyfunction]
+pub(crate) fn start(floor: RawFd) -> io::Result<()> {
+    if is_running() {
+        return Ok(());
     }
+    let mut started = lock(&STARTED);
+    // A thread of a lost runtime may poll once more, and must not find the new poller.
+    let places = started.iter().map(|threads| &threads.state.descriptors);
+    let floor =
+        places.filter(|place| !place.are_open()).map(Descriptors::end).fold(floor, RawFd::max);
+    let (descriptors, padding) = Descriptors::reserve(floor)?;
+    // Tokio keeps the number of its first runtime's signal socket, and each later one reads from it.
+    if started.first().is_some_and(|first| !first.state.descriptors.are_ours(&padding)) {
+        return Err(io::Error::other("the program has closed and reused the engine's descriptors"));
+    }
+    // Tokio panics if it gets no thread.
+    drop(thread::Builder::new().spawn(|| ())?.join());
+    if started.is_empty() {
+        halt_lost_threads_at_panics();
+    }
+    started.push(Threads::start(descriptors)?);
+    Ok(())
 }
 
-/// The ID also shows a fork by C code, which runs no hooks.
-fn this_process() -> (u32, u32) {
-    (std::process::id(), FORKS.load(Ordering::Relaxed))
-}
-
-/// Returns the runtime of this process, and starts it if necessary.
-pub(crate) fn runtime(_: Python<'_>) -> io::Result<Handle> {
-    let mut current = lock(&THREADS);
-    if let Some(threads) = current.as_ref().and_then(Local::get) {
-        return Ok(threads.runtime.handle().clone());
+/// Lets the tasks finish that the last call has left, so that the program may close descriptors next.
+#[pyfunction]
+pub(crate) fn settle() {
+    if let Ok(threads) = Threads::running() {
+        threads.gate().settle();
     }
-    let threads = Threads::start()?;
-    let handle = threads.runtime.handle().clone();
-    *current = Some(Local::new(threads));
-    Ok(handle)
 }
 
 /// Waits until the runtime's threads rest, and keeps them so. It holds the interpreter's lock, so
 /// that no further call gives them work.
 #[pyfunction]
 pub(crate) fn before_fork() {
-    if let Some(gate) = gate() {
-        gate.close();
+    if let Ok(threads) = Threads::running() {
+        threads.gate().close();
     }
 }
 
 /// Lets the runtime's threads continue.
 #[pyfunction]
 pub(crate) fn after_fork_in_parent() {
-    if let Some(gate) = gate() {
-        gate.open();
+    if let Ok(threads) = Threads::running() {
+        threads.gate().open();
     }
 }
 
@@ -87,74 +98,125 @@ pub(crate) fn after_fork_in_child() {
     FORKS.fetch_add(1, Ordering::Relaxed);
 }
 
-fn gate() -> Option<Arc<Gate>> {
-    Some(Arc::clone(&lock(&THREADS).as_ref()?.get()?.gate))
+/// A value that is used and dropped only until its runtime is lost.
+pub(crate) struct Local<T> {
+    pub(crate) owner: Threads,
+    value: Option<T>,
 }
 
-struct Threads {
-    runtime: Runtime,
-    gate: Arc<Gate>,
+impl<T> Local<T> {
+    pub(crate) fn new(owner: Threads, value: T) -> Self {
+        Self { owner, value: Some(value) }
+    }
+
+    pub(crate) fn get(&self) -> Option<&T> {
+        self.value.as_ref().filter(|_| !self.owner.is_lost())
+    }
+
+    /// Returns the value also after the loss. The caller must wake no task and touch no descriptor.
+    pub(crate) fn get_unchecked(&self) -> Option<&T> {
+        self.value.as_ref()
+    }
+}
+
+impl<T: Send + 'static> Local<T> {
+    /// Drops the value, and lets the tasks finish that this wakes, such as those of connections.
+    pub(crate) fn dispose(mut self) {
+        if self.owner.is_lost() || self.owner.gate().has_calls() {
+            return;
+        }
+        let (value, (sender, dropped)) = (self.value.take(), mpsc::channel::<()>());
+        self.owner.runtime.spawn(async move { drop((value, sender)) });
+        let _ = dropped.recv_timeout(SETTLE_PATIENCE);
+        self.owner.gate().settle();
+    }
+}
+
+impl<T> Drop for Local<T> {
+    fn drop(&mut self) {
+        if self.owner.is_lost() {
+            // A drop could take a lock, close a file of the program, or remove the parent's sockets
+            // from the poller that both share.
+            mem::forget(self.value.take());
+        }
+    }
+}
+
+/// A runtime, which may be lost.
+#[derive(Clone, Copy)]
+pub(crate) struct Threads {
+    pub(crate) runtime: &'static Runtime,
+    state: &'static State,
+}
+
+struct State {
+    process: (u32, u32),
+    descriptors: Descriptors,
+    gate: Gate,
 }
 
 impl Threads {
-    fn start() -> io::Result<Self> {
-        let gate = Arc::<Gate>::default();
-        let hook = |step: fn(&Gate)| {
-            let gate = Arc::clone(&gate);
-            move || step(&gate)
-        };
+    pub(crate) fn running() -> io::Result<Self> {
+        let newest = lock(&STARTED).last().copied().filter(|threads| !threads.is_lost());
+        newest.ok_or_else(|| io::Error::other("the native engine does not run in this process"))
+    }
+
+    pub(crate) fn gate(self) -> &'static Gate {
+        &self.state.gate
+    }
+
+    pub(crate) fn is_inherited(self) -> bool {
+        self.state.process != this_process()
+    }
+
+    fn is_lost(self) -> bool {
+        self.is_inherited() || !self.state.descriptors.are_open()
+    }
+
+    fn start(descriptors: Descriptors) -> io::Result<Self> {
+        let state = State { process: this_process(), descriptors, gate: Gate::default() };
+        let state: &'static State = Box::leak(Box::new(state));
         let runtime = Builder::new_multi_thread()
             .enable_all()
             .thread_name("quorate")
-            .on_thread_start(hook(Gate::enter))
-            .on_thread_park(hook(Gate::leave))
-            .on_thread_unpark(hook(Gate::enter))
-            .on_thread_stop(hook(Gate::leave))
+            .on_thread_start(move || {
+                OWN.set(Some(state));
+                state.gate.enter(false);
+            })
+            .on_thread_park(move || state.gate.leave())
+            .on_thread_unpark(move || {
+                state.gate.enter(true);
+                halt_if_lost();
+            })
+            .on_thread_stop(move || state.gate.leave())
             // A thread for blocking work has no hook for its rest, so it ends instead.
             .thread_keep_alive(Duration::from_millis(1))
             .build()?;
-        Ok(Self { runtime, gate })
+        Ok(Self { runtime: Box::leak(Box::new(runtime)), state })
     }
 }
 
-/// Counts the threads that run the SDK's code, and admits none during a fork.
-#[derive(Default)]
-struct Gate {
-    counts: Mutex<Counts>,
-    changed: Condvar,
+/// The ID also shows a fork by C code, which runs no hooks.
+fn this_process() -> (u32, u32) {
+    (std::process::id(), FORKS.load(Ordering::Relaxed))
 }
 
-#[derive(Default)]
-struct Counts {
-    threads: usize,
-    forks: usize,
+/// Tokio panics when it finds its poller closed, and that would end the process. This library has a
+/// panic hook of its own, so no other module notices.
+fn halt_lost_threads_at_panics() {
+    let report = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| {
+        halt_if_lost();
+        report(panic);
+    }));
 }
 
-impl Gate {
-    fn enter(&self) {
-        let counts = self.changed.wait_while(lock(&self.counts), |counts| counts.forks > 0);
-        counts.unwrap_or_else(PoisonError::into_inner).threads += 1;
-    }
-
-    fn leave(&self) {
-        let mut counts = lock(&self.counts);
-        counts.threads -= 1;
-        if counts.forks > 0 {
-            self.changed.notify_all();
+/// Stops a thread of a lost runtime permanently. Ending it would drop its tasks, and their sockets.
+fn halt_if_lost() {
+    if OWN.get().is_some_and(|state| !state.descriptors.are_open()) {
+        loop {
+            thread::park();
         }
-    }
-
-    fn close(&self) {
-        let mut counts = lock(&self.counts);
-        counts.forks += 1;
-        drop(self.changed.wait_timeout_while(counts, FORK_PATIENCE, |counts| counts.threads > 0));
-    }
-
-    fn open(&self) {
-        let mut counts = lock(&self.counts);
-        // Another thread may have started the runtime between a fork's hooks.
-        counts.forks = counts.forks.saturating_sub(1);
-        self.changed.notify_all();
     }
 }
 
@@ -162,7 +224,3 @@ impl Gate {
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
-
-/// The longest that a fork waits. It exceeds the ten seconds of a home's `renew` command, and keeps
-/// a hanging disk from stopping the whole interpreter.
-const FORK_PATIENCE: Duration = Duration::from_secs(15);

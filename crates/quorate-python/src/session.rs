@@ -3,42 +3,36 @@
 use crate::{
     call::{Call, Events, Input, Output},
     failure::Failure,
-    process::{Local, lock},
+    process::{Local, Threads, lock},
+    settings::{Predecessor, Settings},
     signing::Signers,
-    values::Secret,
 };
 use pyo3::prelude::*;
-use quorate_client::{AskApproval, AskedUse, Claims, Client, Cluster, Error, IdentityKey};
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use quorate_client::{AskApproval, AskedUse, Claims, Client, Cluster, Error, Home};
+use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
-
-/// All that a process needs to open a client.
-pub(crate) struct Settings {
-    pub(crate) home: PathBuf,
-    pub(crate) state: Option<PathBuf>,
-    pub(crate) journal: Option<PathBuf>,
-    /// The identity's seed, so that a child needs no passphrase.
-    pub(crate) seed: Secret,
-    pub(crate) timeout: Duration,
-}
 
 /// A client with the claims and the way of asking for approvals that its calls use.
 #[derive(Clone)]
 pub(crate) struct Session {
     settings: Arc<Settings>,
     /// Locked only under the interpreter's lock, and so never during a fork.
-    opened: Arc<Mutex<Local<Arc<OnceCell<Opened>>>>>,
+    slot: Arc<Mutex<Slot>>,
     pub(crate) claims: Claims,
     pub(crate) approval: Option<AskApproval>,
+}
+
+/// The client that a session and its copies share.
+#[derive(Default)]
+struct Slot {
+    current: Option<Local<Arc<OnceCell<Opened>>>>,
+    predecessor: Option<Arc<Predecessor>>,
 }
 
 /// The holder of all connections, nonces and presignatures.
 struct Opened {
     client: Client,
+    home: Home,
     signers: Arc<Signers>,
 }
 
@@ -54,7 +48,7 @@ impl Session {
     pub(crate) fn new(settings: Settings) -> Self {
         Self {
             settings: Arc::new(settings),
-            opened: Arc::new(Mutex::new(Local::new(Arc::default()))),
+            slot: Arc::default(),
             claims: Claims::default(),
             approval: None,
         }
@@ -63,16 +57,22 @@ impl Session {
     /// Starts a call, which first opens the client if this process has not done so.
     pub(crate) fn start<T: Output, F>(
         &self,
-        py: Python<'_>,
+        _: Python<'_>,
         work: impl FnOnce(Task) -> F + Send + 'static,
     ) -> PyResult<Call>
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
-        let (cell, settings) = (self.cell(py), Arc::clone(&self.settings));
+        let (threads, mut slot) = (Threads::running()?, lock(&self.slot));
+        let (cell, settings) = (slot.cell(threads), Arc::clone(&self.settings));
+        let predecessor = slot.predecessor.clone();
         let (claims, approval) = (self.claims.clone(), self.approval.clone());
-        Call::start(py, move |events, input| async move {
-            let opened = cell.get_or_try_init(|| async { settings.open() }).await?;
+        Ok(Call::start(threads, move |events, input| async move {
+            let open = || async {
+                let (client, home) = settings.open(predecessor.as_deref())?;
+                Ok::<_, Error>(Opened { client, home, signers: Arc::default() })
+            };
+            let opened = cell.get_or_try_init(open).await?;
             let mut client = opened.client.with_claims(claims);
             let mut signers = Arc::clone(&opened.signers);
             if let Some(approval) = approval {
@@ -84,43 +84,52 @@ impl Session {
             }
             // The box keeps the large futures off the stack of the thread that starts the call.
             Box::pin(work(Task { client, signers, events, input })).await
-        })
+        }))
     }
 
-    /// Returns the newest rosters, if this process has opened the client.
-    pub(crate) fn cluster(&self, py: Python<'_>) -> Option<Arc<Cluster>> {
-        self.cell(py).get().map(|opened| opened.client.cluster())
+    /// Returns the newest rosters, unless the client is closed.
+    pub(crate) fn cluster(&self, _: Python<'_>) -> Option<Arc<Cluster>> {
+        lock(&self.slot).opened().map(|opened| opened.client.cluster())
     }
 
     /// Closes the connections once the running calls have ended. A later call opens new ones.
     pub(crate) fn close(&self, _: Python<'_>) {
-        *lock(&self.opened) = Local::new(Arc::default());
-    }
-
-    fn cell(&self, _: Python<'_>) -> Arc<OnceCell<Opened>> {
-        let mut opened = lock(&self.opened);
-        if let Some(cell) = opened.get() {
-            return Arc::clone(cell);
-        }
-        let cell = Arc::default();
-        *opened = Local::new(Arc::clone(&cell));
-        cell
+        lock(&self.slot).close();
     }
 }
 
-impl Settings {
-    fn open(&self) -> Result<Opened, Error> {
-        let seed = self.seed.as_ref().try_into();
-        let seed = seed.map_err(|_| Error::Invalid("an identity's seed has 32 bytes".into()))?;
-        let mut builder = Client::builder().home(&self.home).timeout(self.timeout);
-        builder = builder.identity(IdentityKey::from_seed(seed));
-        if let Some(state) = &self.state {
-            builder = builder.state(state);
+impl Slot {
+    fn cell(&mut self, threads: Threads) -> Arc<OnceCell<Opened>> {
+        if let Some(cell) = self.current.as_ref().and_then(Local::get) {
+            return Arc::clone(cell);
         }
-        if let Some(journal) = &self.journal {
-            builder = builder.journal(journal);
+        self.close();
+        let cell = Arc::default();
+        self.current = Some(Local::new(threads, Arc::clone(&cell)));
+        cell
+    }
+
+    fn close(&mut self) {
+        if let Some(Opened { client, home, .. }) = self.opened() {
+            let predecessor = Predecessor { home: home.clone(), knowledge: client.knowledge() };
+            self.predecessor = Some(Arc::new(predecessor));
         }
-        Ok(Opened { client: builder.build()?, signers: Arc::default() })
+        if let Some(current) = self.current.take() {
+            current.dispose();
+        }
+    }
+
+    /// Returns the client for reading its memory. Its runtime may be lost.
+    fn opened(&self) -> Option<&Opened> {
+        self.current.as_ref()?.get_unchecked()?.get()
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        if let Some(current) = self.current.take() {
+            current.dispose();
+        }
     }
 }
 

@@ -2,7 +2,11 @@
 //! canonical bytes, which both sides can read.
 
 use crate::failure::{Failure, indices};
-use pyo3::{buffer::PyBuffer, prelude::*, types::PyBytes};
+use pyo3::{
+    buffer::PyBuffer,
+    prelude::*,
+    types::{PyBytes, PyMemoryView},
+};
 use quorate_client::{
     Client, CodecError, Error, Format, Key, KeyVersion, Report,
     rsa::{Oaep, OaepHash},
@@ -34,7 +38,12 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Secret {
         if let Ok(bytes) = object.cast::<PyBytes>() {
             return Ok(Self::new(bytes.as_bytes()));
         }
-        Ok(Self(Zeroizing::new(PyBuffer::<u8>::get(&object)?.to_vec(object.py())?)))
+        if let Ok(buffer) = PyBuffer::<u8>::get(&object) {
+            return Ok(Self(Zeroizing::new(buffer.to_vec(object.py())?)));
+        }
+        // Buffers of other items, such as those of `ctypes` and `array`, count as their bytes.
+        let bytes = PyMemoryView::from(&object)?.call_method0("tobytes")?;
+        Ok(Self::new(bytes.cast::<PyBytes>()?.as_bytes()))
     }
 }
 

@@ -1,12 +1,12 @@
 """The extension from crates/quorate-python. A `label` is an encryption context in its canonical bytes."""
 
-import os
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, Generic, TypeAlias, TypeVar, final
 
+from ._settings import Settings
+
 _T_co = TypeVar("_T_co", covariant=True)
-_Path: TypeAlias = str | os.PathLike[str]
 #: A key's name or alias, and perhaps a version.
 _Named: TypeAlias = tuple[str, int | None]
 #: The hash of OAEP, that of MGF1, and OAEP's own label.
@@ -28,9 +28,15 @@ __all__ = [
     "after_fork_in_child",
     "after_fork_in_parent",
     "before_fork",
+    "is_running",
+    "settle",
+    "start",
     "take_warnings",
 ]
 
+def is_running() -> bool: ...
+def start(floor: int) -> None: ...
+def settle() -> None: ...
 def before_fork() -> None: ...
 def after_fork_in_parent() -> None: ...
 def after_fork_in_child() -> None: ...
@@ -38,6 +44,7 @@ def take_warnings() -> list[str]: ...
 
 @final
 class Bell:
+    def is_lost(self) -> bool: ...
     def fileno(self) -> int: ...
     def rung(self) -> list[int]: ...
 
@@ -52,9 +59,7 @@ class Call(Generic[_T_co]):
 
 @final
 class Engine:
-    def __new__(
-        cls, home: _Path, state: _Path | None, journal: _Path | None, seed: bytes, timeout: timedelta
-    ) -> Engine: ...
+    def __new__(cls, settings: Settings) -> Engine: ...
     def with_claims(self, claims: Sequence[tuple[str, str]]) -> Engine: ...
     def with_approvals(self, reason: str, life: timedelta, patience: timedelta) -> Engine: ...
     def holder(self) -> Holder: ...

@@ -10,13 +10,14 @@ from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, cast
 
+from ._engine import start
 from ._session import Session, failure
 from .access import Access, Grant, Grantee
 from .asking import Report
 from .certificate import Key
 from .decrypting import Opened
 from .ecdsa import EcdsaSignature, check_digest
-from .errors import CiphertextError, InvalidError, OutsideMandateError
+from .errors import CiphertextError, EngineError, InvalidError, OutsideMandateError
 from .jws import encode_object
 from .key_state import KeyState
 from .oaep import DEFAULT_OAEP, Oaep
@@ -26,7 +27,7 @@ from .rsa import RsaMessage, as_message
 from .wire import Reader, check_key_name
 
 if TYPE_CHECKING:
-    from ._native import _Made, _Named, _Nodes, _Oaep, _Opened
+    from ._native import Engine, Holder, _Made, _Named, _Nodes, _Oaep, _Opened
 
 Context = Mapping[str, str] | None
 
@@ -35,7 +36,12 @@ class _Operations:
     """The calls from which a client's other calls are made."""
 
     def __init__(self, session: Session):
-        self._session, self._engine = session, session.engine
+        self._session = session
+
+    @property
+    def _engine(self) -> Engine:
+        start()
+        return self._session.engine
 
     async def refresh_roster(self) -> None:
         await self._session.result(self._engine.refresh_roster())
@@ -55,8 +61,10 @@ class _Operations:
     async def encrypt_batch(
         self, key: str, plaintexts: Iterable[bytes], context: Context = None
     ) -> tuple[list[bytes], Report]:
-        label = encode_context(context)
-        return await self._made(self._engine.encrypt_batch(check_key_name(key), list(plaintexts), label))
+        label, given = encode_context(context), list(plaintexts)
+        if any(one is None for one in given) and (await self.key(key)).purpose != "wrap":
+            given = list(map(_or_empty, given))
+        return await self._made(self._engine.encrypt_batch(check_key_name(key), given, label))
 
     async def encrypt_stream(self, key: str, reader: Any, writer: Any, context: Context = None) -> Report:
         call = self._engine.encrypt_stream(check_key_name(key), encode_context(context))
@@ -65,7 +73,7 @@ class _Operations:
     async def reencrypt(self, ciphertext: bytes, context: Context, key: str, to_context: Context) -> bytes:
         label, to_label = encode_context(context), encode_context(to_context)
         return await self._session.result(
-            self._engine.reencrypt(ciphertext, label, check_key_name(key), to_label)
+            self._engine.reencrypt(_or_empty(ciphertext), label, check_key_name(key), to_label)
         )
 
     async def reencrypt_stream(
@@ -95,10 +103,13 @@ class _Operations:
         version: int | None = None,
     ) -> tuple[Opened, Report]:
         label = encode_context(context)
-        return await self._opened(self._engine.unwrap_batch(_named(key, version), _pairs(items), label))
+        pairs = [(_ciphertext(wrapped), _or_empty(other_data)) for wrapped, other_data in items]
+        return await self._opened(self._engine.unwrap_batch(_named(key, version), pairs, label))
 
     async def decrypt(self, ciphertext: bytes, context: Context = None) -> bytes:
-        return await self._session.result(self._engine.decrypt(ciphertext, encode_context(context)))
+        return await self._session.result(
+            self._engine.decrypt(_or_empty(ciphertext), encode_context(context))
+        )
 
     async def decrypt_stream(self, reader: Any, writer: Any, context: Context = None) -> Report:
         call = self._engine.decrypt_stream(encode_context(context))
@@ -107,13 +118,14 @@ class _Operations:
     async def decrypt_batch(
         self, ciphertexts: Iterable[bytes], context: Context = None
     ) -> tuple[Opened, Report]:
-        return await self._opened(self._engine.decrypt_batch(list(ciphertexts), encode_context(context)))
+        given = list(map(_ciphertext, ciphertexts))
+        return await self._opened(self._engine.decrypt_batch(given, encode_context(context)))
 
     async def derive_batch(
         self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: int | None = None
     ) -> tuple[list[bytes], Report]:
-        label = encode_context(context)
-        return await self._made(self._engine.derive_batch(_named(key, version), list(inputs), label))
+        label, given = encode_context(context), list(map(_check_input, inputs))
+        return await self._made(self._engine.derive_batch(_named(key, version), given, label))
 
     async def sign_batch(
         self, key: str, messages: Iterable[bytes], context: Context = None, *, version: int | None = None
@@ -207,7 +219,12 @@ class AsyncMandated:
     """The calls of `Mandated`, to be awaited. A call that is cancelled may still make its change."""
 
     def __init__(self, session: Session):
-        self._session, self._holder = session, session.engine.holder()
+        self._session = session
+
+    @property
+    def _holder(self) -> Holder:
+        start()
+        return self._session.engine.holder()
 
     async def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:
         suite = _suite(purpose, suite)
@@ -255,7 +272,29 @@ class AsyncMandated:
 def _named(name: str, version: int | None) -> _Named:
     if version is not None and not 0 < version < 2**32:
         raise InvalidError(f"the versions of a key begin at 1, and end below 2^32; got {version}")
+    if version is not None and version == int(version):
+        version = int(version)  # tables and JSON yield 1.0
     return check_key_name(name), version
+
+
+def _or_empty(data: bytes | None) -> bytes:
+    """Takes `None`, such as a database's NULL, as the pure engine's `io.BytesIO` does."""
+    return b"" if data is None else data
+
+
+def _ciphertext(item: bytes | str | list[int]) -> bytes:
+    """Lets a row that was never encrypted fail in its place, not the whole batch."""
+    return b"" if isinstance(item, str | list) else item
+
+
+def _check_input(data: bytes) -> bytes:
+    """Refuses an input from which the engines would derive different secrets: the pure one hashes `len`."""
+    if memoryview(data).nbytes != len(data):
+        raise EngineError(
+            "only the pure engine derives from a buffer whose items are not single bytes: set "
+            "QUORATE_ENGINE=pure for secrets that it has derived, and pass bytes(data) for new ones"
+        )
+    return data
 
 
 def _oaep(oaep: Oaep) -> _Oaep:

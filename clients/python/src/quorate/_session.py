@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import json
 import logging
-import os
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -15,7 +14,9 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import quorate
 
 from . import errors
-from ._waiting import InThread, Waiter
+from ._engine import complete, start
+from ._settings import Settings
+from ._waiting import InThread, InThreadOrGreenlet, Waiter
 from .certificate import Key, KeyRecord
 from .conditions import Unmet
 from .home import Home
@@ -68,12 +69,13 @@ class Session:
     is_copy: bool = False
 
     @classmethod
-    def from_home(cls, home: Home, timeout: float, journal: str | os.PathLike[str] | None) -> Session:
-        # A child process opens the folders again, perhaps from another working directory.
-        state, journal = (path and os.path.abspath(path) for path in (home.state, journal))
-        seed, limit = home.identity.private.private_bytes_raw(), timedelta(seconds=timeout)
-        engine = quorate._native.Engine(home.path.absolute(), state or None, journal or None, seed, limit)
-        return cls(engine, InThread(), _Rosters(home.cluster))
+    def from_home(cls, home: Home, timeout: float, journal: str | None) -> Session:
+        """Lets the engine read the home. No other greenlet runs meanwhile, as in any constructor."""
+        start()
+        engine = quorate._native.Engine(Settings.from_home(home, timeout, journal))
+        session = cls(engine, InThread(), _Rosters(home.cluster))
+        complete(session.result(engine.open()))
+        return replace(session, waiter=InThreadOrGreenlet())
 
     def with_claims(self, claims: Mapping[str, str]) -> Session:
         try:
@@ -131,6 +133,7 @@ class Session:
                     await self.waiter.notify(self.on_asked, asked)
         finally:
             call.cancel()
+            self.waiter.settle()
             for warning in quorate._native.take_warnings():
                 log.warning("%s", warning)
 

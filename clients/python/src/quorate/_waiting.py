@@ -1,10 +1,11 @@
-"""The two ways to wait for a call of the native engine: in a thread, and in an event loop."""
+"""The ways to wait for a call of the native engine: in a thread, a greenlet or an event loop."""
 
 from __future__ import annotations
 
 import asyncio
 import atexit
 import inspect
+import io
 import itertools
 import os
 import threading
@@ -12,6 +13,10 @@ import time
 import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
+
+import quorate
+
+from ._greenlets import find_listener
 
 if TYPE_CHECKING:
     from ._native import Call
@@ -30,6 +35,8 @@ class Waiter(Protocol):
 
     async def notify(self, callback: Callable[[Any], object], value: object) -> None: ...
 
+    def settle(self) -> None: ...
+
 
 class InThread:
     """Blocks the caller's thread, and never suspends."""
@@ -41,13 +48,27 @@ class InThread:
 
     async def read(self, reader: Any, size: int) -> bytes:
         data: bytes = reader.read(size)
-        return data
+        # From a file, `None` means "not yet". Taking it for the end would encrypt a truncated plaintext.
+        return data if data is None and isinstance(reader, io.IOBase) else data or b""
 
     async def write(self, writer: Any, data: bytes) -> None:
         writer.write(data)
 
     async def notify(self, callback: Callable[[Any], object], value: object) -> None:
         callback(value)
+
+    def settle(self) -> None:
+        quorate._native.settle()
+
+
+class InThreadOrGreenlet(InThread):
+    """Blocks only the caller's greenlet, if the program's sockets do."""
+
+    async def event(self, call: Call[Any]) -> Event:
+        if (event := call.poll()) is not None:
+            return event
+        listener = find_listener()
+        return await super().event(call) if listener is None else listener.event(call)
 
 
 class _Exit:
@@ -86,10 +107,13 @@ class InLoop:
 
     async def event(self, call: Call[Any]) -> Event:
         loop = asyncio.get_running_loop()
-        while True:
-            listener = _listeners.get(loop) or _listeners.setdefault(loop, _Listener(loop))
+        while (event := call.poll()) is None:
+            listener = _listeners.get(loop)
+            if listener is None or listener.bell.is_lost():
+                listener = _listeners[loop] = _Listener(loop)
             if (event := await listener.poll(call)) is not None:
-                return event
+                break
+        return event
 
     async def read(self, reader: Any, size: int) -> bytes:
         data: bytes = await _without_blocking(reader.read, size)
@@ -106,6 +130,9 @@ class InLoop:
     async def notify(self, callback: Callable[[Any], object], value: object) -> None:
         await _settled(callback(value))
 
+    def settle(self) -> None:
+        """A running loop has descriptors of its own, so its program does not close them all."""
+
 
 class _Listener:
     """Wakes the tasks of one loop. The loop watches its bell only while a task waits."""
@@ -113,27 +140,27 @@ class _Listener:
     def __init__(self, loop: asyncio.AbstractEventLoop):
         from ._native import Bell
 
-        self._loop, self._bell, self._tokens = loop, Bell(), itertools.count()
+        self._loop, self.bell, self._tokens = loop, Bell(), itertools.count()
         self._waiting: dict[int, asyncio.Future[None]] = {}
 
     async def poll(self, call: Call[Any]) -> Event | None:
         """Returns the call's next event, or waits for one and returns `None`."""
         token = next(self._tokens)
-        if (event := call.poll(self._bell, token)) is not None:
+        if (event := call.poll(self.bell, token)) is not None:
             return event
         if not self._waiting:
-            self._loop.add_reader(self._bell.fileno(), self._wake)
+            self._loop.add_reader(self.bell.fileno(), self._wake)
         rung = self._waiting[token] = self._loop.create_future()
         try:
             await rung
         finally:
             del self._waiting[token]
             if not self._waiting and not self._loop.is_closed():
-                self._loop.remove_reader(self._bell.fileno())
+                self._loop.remove_reader(self.bell.fileno())
         return None
 
     def _wake(self) -> None:
-        for token in self._bell.rung():
+        for token in self.bell.rung():
             if (rung := self._waiting.get(token)) is not None and not rung.done():
                 rung.set_result(None)
 

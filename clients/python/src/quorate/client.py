@@ -18,10 +18,11 @@ from datetime import timedelta
 from functools import partial
 from typing import BinaryIO, Self, TypeVar
 
-from . import jws, sealing, stream
-from ._engine import Engine, choose, complete, lacks, on_either_engine
+from . import _fallback, jws, sealing, stream
+from ._engine import Engine, choose, lacks, load_error, on_either_engine, start
 from ._operations import AsyncMandated, _Operations
 from ._session import APPROVAL_LIFE, AskedUse, Session
+from ._settings import find_journal, replaced_parts
 from .answers import OLDER_VERSION, AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
 from .board import Board
@@ -37,6 +38,7 @@ from .errors import (
     CertificateError,
     CiphertextError,
     CodecError,
+    EngineError,
     HomeError,
     InvalidError,
     PartyError,
@@ -106,13 +108,61 @@ class Client:
             raise InvalidError("the timeout is more than 0 and at most 60 seconds")
         self._home, self._cluster, self._timeout, self._clock = home, home.cluster, timeout, clock
         self._native: _Operations | None = None
-        if choose(has_stand_ins=links is not None or clock is not _SYSTEM_CLOCK) == "native":
-            session = Session.from_home(home, timeout, journal)
-            complete(session.result(session.engine.open()))
-            self._native = _Operations(session)
-            return
-        if journal is not None:
+        #: Why the native engine cannot serve, if the pure one runs in its place.
+        self._fallback_reason: str | None = None
+        self._journal_folder = find_journal(home, journal)
+        has_stand_ins = links is not None or clock is not _SYSTEM_CLOCK
+        if choose(has_stand_ins=has_stand_ins) == "native":
+            self._open_native()
+        elif journal is not None:
             raise lacks("a journal")
+        elif has_stand_ins or (error := load_error()) is None:
+            self._open_pure(links)
+        elif isinstance(error, ModuleNotFoundError):
+            # Whoever installs the package without the extension has chosen the pure engine.
+            _fallback.warn("this installation has no native engine")
+            self._open_pure(None)
+        else:
+            self._fall_back(f"the extension does not load ({error})")
+
+    def _open_native(self) -> None:
+        home, may_fall_back = self._home, _fallback.obstacle(self._journal_folder) is None
+        try:
+            session = Session.from_home(home, self._timeout, self._journal_folder)
+        except EngineError as error:
+            return self._fall_back(str(error))
+        except HomeError as error:
+            if not may_fall_back:
+                raise
+            return self._fall_back(f"the native engine cannot open the home ({error})")
+        if replaced := ", ".join(replaced_parts(home, session.cluster)):
+            reason = f"the native engine ignores this home's own {replaced}"
+            if may_fall_back:
+                return self._fall_back(reason)
+            _fallback.log.warning("%s", reason)
+        self._native = _Operations(session)
+
+    def _serving(self) -> _Operations | None:
+        """Returns the native engine, unless the pure one runs or must take over now."""
+        if (native := self._native) is not None:
+            try:
+                start()
+            except EngineError as error:
+                if native._session.is_copy:
+                    raise  # the pure engine would drop its claims and approvals
+                self._cluster = native._session.cluster
+                self._fall_back(str(error))
+        return self._native
+
+    def _fall_back(self, reason: str) -> None:
+        with self._home.lock:
+            if self._fallback_reason is None:
+                _fallback.admit(reason, self._journal_folder)
+                self._open_pure(None)
+                self._fallback_reason, self._native = reason, None
+
+    def _open_pure(self, links: Sequence[Link] | None) -> None:
+        home, clock = self._home, self._clock
         self._answers = AnswerBook(home.identity.public)
         self._nonces = NoncePool()
         self._stocks = Stocks()
@@ -186,7 +236,8 @@ class Client:
 
     def mandated(self) -> Mandated:
         """Returns the calls that this client may make as the holder of a mandate."""
-        return Mandated(self._office if self._native is None else AsyncMandated(self._native._session))
+        native = self._serving()
+        return Mandated(self._office if native is None else AsyncMandated(native._session))
 
     def with_claims(self, claims: Mapping[str, str]) -> Self:
         """Returns a copy whose requests state these claims about their caller, in place of earlier ones.
@@ -214,7 +265,7 @@ class Client:
 
     def _require_native(self, feature: str) -> Session:
         if self._native is None:
-            raise lacks(feature)
+            raise lacks(feature, self._fallback_reason)
         return self._native._session
 
     def _copy(self, session: Session) -> Self:
@@ -1083,7 +1134,7 @@ class Client:
         version: int | None = None,
     ) -> tuple[bytes, Report]:
         """Decrypts as `decrypt_oaep` does, and also reports who answered and who lied."""
-        raise lacks("decryption with RSA-OAEP")  # `oaep.py` has the reason
+        raise lacks("decryption with RSA-OAEP", self._fallback_reason)  # `oaep.py` has the reason
 
     # --- tokens --------------------------------------------------------------------------------
 
@@ -1139,6 +1190,8 @@ class Client:
 
     def _work(self, key: Key, attempt: Callable[[Asking], T]) -> T:
         try:
+            if self._fallback_reason is not None:
+                _fallback.check_demands(self.key_state(key.name), self._fallback_reason)
             return self._each(lambda link: self._work_through(link, key, attempt))
         except QuorateError:
             # Nobody is at fault for not serving a version that a recovery has lost.

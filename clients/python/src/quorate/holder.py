@@ -52,6 +52,9 @@ class Mandated:
         if not isinstance(office, AsyncMandated):
             self._office = office
 
+    def _serving(self) -> AsyncMandated | None:
+        return self._native
+
     @on_either_engine
     def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:
         """Creates a key to `decrypt`, `sign`, `derive` or `wrap`. The holder can use it when this returns.

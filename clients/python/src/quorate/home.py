@@ -101,6 +101,8 @@ class Home:
         #: Makes comparing with a pin and replacing it one step.
         self.lock = threading.RLock()
         self.fingerprint, self.coordinators = self._config()
+        self._configured_coordinators = list(self.coordinators)
+        self._had_journal = os.path.lexists(self.path / "journal")
         root = self.state = state or os.environ.get(STATE_VARIABLE)
         own = [Path(root) / self.fingerprint.hex()[:16]] if root else []
         #: The folders that are read, in order. Writes go to the first.

@@ -206,6 +206,9 @@ class TlsStream:
                 raise LateError
 
     def _ready(self, event: int, deadline: float) -> bool:
+        if not hasattr(select, "poll"):  # eventlet removes it
+            readers, writers = ([self._socket], []) if event == select.POLLIN else ([], [self._socket])
+            return any(select.select(readers, writers, [], _left(deadline)))
         poll = select.poll()
         poll.register(self._socket, event)
         return bool(poll.poll(_left(deadline) * 1000))
@@ -313,6 +316,8 @@ class _Connection:
             ("content-type", "application/grpc"),
             ("grpc-timeout", f"{max(1, int(_left(deadline) * 1000))}m"),
             ("user-agent", "quorate-python"),
+            # Coordinators report a client without this as one that may run an earlier release.
+            ("quorate-layers", "3"),
             *more,
         ]
         self._h2.send_headers(stream, headers)
