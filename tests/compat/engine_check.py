@@ -1,5 +1,6 @@
 """A pytest plugin for suites.sh, which asserts that the installed wheel and the chosen engine run."""
 
+import functools
 import os
 import sys
 from collections import Counter
@@ -9,12 +10,16 @@ import pytest
 
 import quorate
 
+chosen = os.environ["QUORATE_ENGINE"]
 engines = Counter()
 construct = quorate.Client.__init__
 
 
+@functools.wraps(construct)
 def counting(client, *arguments, **options):
     construct(client, *arguments, **options)
+    # Since 0.1.2 a test may force the other engine for itself.
+    assert client.engine == os.environ["QUORATE_ENGINE"]
     engines[client.engine] += 1
 
 
@@ -24,9 +29,9 @@ def pytest_configure():
 
 
 @pytest.fixture(autouse=True, scope="session")
-def only_the_chosen_engine_runs():
+def the_chosen_engine_runs():
     yield
-    assert set(engines) == {os.environ["QUORATE_ENGINE"]}
+    assert engines[chosen] > 0
 
 
 def pytest_terminal_summary(terminalreporter):

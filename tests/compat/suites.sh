@@ -3,7 +3,7 @@
 #
 #   tests/compat/suites.sh COMMIT SUITE [ARGUMENTS OF PYTEST]
 #
-#   python          its Python client
+#   python          its Python client, on the pure engine; or its wheel, if QUORATE_OLD_WHEEL names that
 #   python-native   today's wheel on the native engine, with those tests that use a real cluster
 #   python-pure     today's wheel on the pure engine
 #   doors           its tests of the gateways
@@ -18,8 +18,8 @@ commit=$(git -C "$root" rev-parse --verify "$1^{commit}")
 release=${commit:0:7} suite=$2
 shift 2
 QUORATE_BIN=$(realpath "${QUORATE_BIN:-$root/target/debug}")
-export QUORATE_BIN PYTHONDONTWRITEBYTECODE=1
 work=$(mktemp -d)
+export QUORATE_BIN PYTHONPYCACHEPREFIX=$work/bytecode
 trap 'rm -rf "$work"' EXIT
 git -C "$root" archive "$commit" | tar -x -C "$work"
 mapfile -t outdated < <(awk -v release="$release" -v suite="$suite" \
@@ -29,28 +29,39 @@ mapfile -t outdated < <(awk -v release="$release" -v suite="$suite" \
 make_python() {
     python3 -m venv "$work/venv"
     export PATH=$work/venv/bin:$PATH
-    pip install --quiet --disable-pip-version-check --require-hashes --only-binary :all: -r "$1"
+    pip install --quiet --disable-pip-version-check --no-compile --require-hashes --only-binary :all: -r "$1"
 }
 
+# install WHEEL
+install() { pip install --quiet --disable-pip-version-check --no-deps --no-index "$1"; }
+
+# The other files give their clients fake links, or test the pure engine's modules.
+mapfile -t real < <(cd "$work/clients/python" && grep -l RealCluster tests/test_*.py)
+
 if [ "$suite" = python ]; then
+    wheel=${QUORATE_OLD_WHEEL:+$(realpath -e "$QUORATE_OLD_WHEEL")}
     cd "$work/clients/python"
     make_python requirements.txt
-    export PYTHONPATH=src
-    python generate.py
-    python -m pytest -q tests/test_cluster.py "$@" "${outdated[@]}"
+    unset PYTHONPATH QUORATE_ENGINE
+    if [ -n "$wheel" ]; then
+        install "$wheel"
+    else
+        export PYTHONPATH=$PWD/src
+        python generate.py
+    fi
+    python -m pytest -q "${real[@]}" "$@" "${outdated[@]}"
 elif [ "$suite" != doors ]; then
     make_python "$root/clients/python/requirements.txt"
     [ -n "${QUORATE_WHEEL:-}" ] ||
         "$root/clients/python/wheel.sh" --library "$QUORATE_BIN/deps/libquorate_python.so" "$work/wheel" --compression-method stored
-    pip install --quiet --disable-pip-version-check --no-deps --no-index "${QUORATE_WHEEL:-$(echo "$work"/wheel/*.whl)}"
+    install "${QUORATE_WHEEL:-$(echo "$work"/wheel/*.whl)}"
     cd "$work/clients/python"
     rm -r src
     cp "$root/tests/compat/engine_check.py" .
     export QUORATE_ENGINE=${suite#python-}
     unset PYTHONPATH
-    # The other files give their clients fake links, or test the pure engine's modules.
-    [ "$QUORATE_ENGINE" = native ] && tests=tests/test_cluster.py || tests=tests
-    python -m pytest -q -p engine_check "$tests" "$@" "${outdated[@]}"
+    [ "$QUORATE_ENGINE" = native ] && tests=("${real[@]}") || tests=(tests)
+    python -m pytest -q -p engine_check "${tests[@]}" "$@" "${outdated[@]}"
 else
     # 0.1.1 changed two answers and is released too, so a setting chooses between them.
     [ "$release" != 07f6352 ] || export QUORATE_ALLOW_RETIRED=1 QUORATE_ORDERS_ACCEPTED=1
