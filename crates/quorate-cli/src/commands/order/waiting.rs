@@ -17,14 +17,17 @@ use crate::{
 };
 use clap::{ArgGroup, Args};
 use futures_util::future::join_all;
-use quorate_board::{Notice, cooling::Announcement};
+use quorate_board::{
+    Notice,
+    cooling::{Announcement, announced_order},
+};
 use quorate_client::{
     Error, Operator,
     admin::RosterConsent,
     board::{CoolingOff, CoolingStage, Papers, Posted, Waiting},
     ordering::feed::{DecisionKind, Fate},
 };
-use quorate_types::{Cluster, Format, Hash, Order};
+use quorate_types::{Action, Cluster, Format, Hash, Order};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -106,6 +109,7 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
         posts.extend(join_all(vetoes).await);
     }
     let state = operator.cooling_off().await.unwrap_or_default();
+    let schedules = Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await;
     let are_listed = orders.iter().all(|order| state.order(order).is_some());
     let acting = if are_listed { Vec::new() } else { applied(&operator, id).await };
     let mut results = Vec::new();
@@ -118,9 +122,55 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
     if results.len() > 1 {
         eprintln!("{id} is a set: each of its {} waiting orders gets a veto", results.len());
     }
-    let rank = |outcome: &Outcome| (outcome.ends().is_none(), !outcome.is_late);
+    results.extend(schedules);
     let worst = results.into_iter().min_by_key(|result| result.as_ref().ok().map(rank));
     Ok(worst.expect("a look-up that succeeds has found an order")?.report())
+}
+
+/// Sorts the worst outcome of several vetoes first.
+fn rank(outcome: &Outcome) -> (bool, bool) {
+    (outcome.ends().is_none(), !outcome.is_late)
+}
+
+/// Vetoes the schedules of versions that were to follow vetoed moves. They have a chain of their own,
+/// and would put the key's next versions on the very committee that the operator has refused.
+async fn veto_schedules(
+    operator: &Operator,
+    state: &CoolingOff,
+    vetoed: &[Hash],
+    reason: &str,
+) -> Vec<Result<Outcome, Failure>> {
+    let announced = |waiting: &Waiting| announced_order(waiting.posting.as_deref()?);
+    let stopped: Vec<Order> = (vetoed.iter().filter_map(|order| state.order(order)))
+        .filter(|waiting| waiting.stages.values().any(|stage| *stage == CoolingStage::Vetoed))
+        .filter_map(announced)
+        .collect();
+    let (mut results, life) = (Vec::new(), Duration::from_secs(ORDER_VETO.into()));
+    for waiting in &state.orders {
+        if waiting.is_open()
+            && !vetoed.contains(&waiting.order)
+            && announced(waiting).is_some_and(|next| stopped.iter().any(|o| follows(&next, o)))
+        {
+            let id = waiting.order.short();
+            eprintln!(
+                "order {id} takes the rotation schedule along with the move, and gets a veto too"
+            );
+            results.push(match operator.veto(Some(waiting.order), reason, life).await {
+                Ok(posted) => Outcome::from_posted(operator, posted).await,
+                Err(error) => Err(error.into()),
+            });
+        }
+    }
+    results
+}
+
+/// Returns whether an order is a schedule of versions that was drafted on top of a move of its key.
+fn follows(schedule: &Order, moved: &Order) -> bool {
+    let (Action::RotateKey(rotate), Action::Reshare(to)) = (&schedule.action, &moved.action) else {
+        return false;
+    };
+    // Epoch numbers grow along a key's chain.
+    rotate.create.name == to.name && rotate.create.first_number > to.first_number
 }
 
 /// Returns the orders with this ID that have taken effect. A freeze never waits for a veto.
@@ -156,7 +206,11 @@ pub(crate) async fn sign_veto(
     } else {
         operator.cooling_off().await.unwrap_or_default()
     };
-    let outcome = check(operator, posted, order, &state, &[]).await?;
+    let schedules = Box::pin(veto_schedules(operator, &state, order.as_slice(), reason)).await;
+    let mut outcome = check(operator, posted, order, &state, &[]).await?;
+    for further in schedules {
+        outcome = std::cmp::min_by_key(outcome, further?, rank);
+    }
     if outcome.is_late { Err(Failure::new(TOO_LATE)) } else { Ok(outcome) }
 }
 
