@@ -6,6 +6,8 @@ use quorate_rpc::v1::{KeySummary, ListKeysResponse, VersionSummary};
 use quorate_types::{NodeIndex, order::MAX_VERSIONS};
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
+const DESTROYED: &str = "destroyed";
+
 /// Merges the nodes' pages into one of at most `size` keys.
 pub(super) fn merge_pages(pages: &[(NodeIndex, ListKeysResponse)], size: u32) -> ListKeysResponse {
     // The merged page must end where the shortest unfinished page of a node ends. Otherwise the
@@ -27,6 +29,9 @@ pub(super) fn merge_pages(pages: &[(NodeIndex, ListKeysResponse)], size: u32) ->
     }
     for (key, destroyed) in keys.values_mut().zip(destructions.values()) {
         key.older.retain(|older| !destroyed.is_by_most(older.version));
+        if destroyed.is_complete(key.revision) {
+            key.lifecycle = DESTROYED.into();
+        }
     }
     let mut keys = keys.into_values().collect();
     // If the merged page is cut, it ends before the horizon, and that cursor counts.
@@ -34,11 +39,15 @@ pub(super) fn merge_pages(pages: &[(NodeIndex, ListKeysResponse)], size: u32) ->
     ListKeysResponse { keys, next }
 }
 
-/// The nodes that list a key, and those that report each of its versions as destroyed.
+/// The nodes that list a key, and those that report it or one of its versions as destroyed.
 #[derive(Default)]
 struct Destructions {
     nodes: BTreeSet<NodeIndex>,
     by_version: BTreeMap<u32, BTreeSet<NodeIndex>>,
+    /// The revisions of the key's state at which nodes have destroyed all of it.
+    revisions: BTreeSet<u64>,
+    /// Whether another node reports a share, or has no deletion of the key.
+    is_kept: bool,
 }
 
 impl Destructions {
@@ -48,6 +57,19 @@ impl Destructions {
         for destroyed in key.older.extract_if(.., |older| older.epoch == 0) {
             self.by_version.entry(destroyed.version).or_default().insert(node);
         }
+        if is_destroyed(key) {
+            self.revisions.insert(key.revision);
+        } else {
+            let older = key.older.iter().flat_map(|v| [&v.serving, &v.unsettled]);
+            let mut holders = older.chain([&key.serving, &key.unsettled]);
+            self.is_kept |= key.deletion == 0 || holders.any(|nodes| !nodes.is_empty());
+        }
+    }
+
+    /// A node that joins after a destruction lists the deletion as pending for a week, or permanently if
+    /// its signers have left. It has no share, so the key must not come back as one that has lost them.
+    fn is_complete(&self, revision: u64) -> bool {
+        !self.is_kept && self.revisions.contains(&revision)
     }
 
     /// One node must not be able to hide a version from backups and repairs.
@@ -141,7 +163,7 @@ pub(super) fn is_created(key: &KeySummary) -> bool {
 }
 
 fn is_destroyed(key: &KeySummary) -> bool {
-    key.lifecycle == "destroyed"
+    key.lifecycle == DESTROYED
 }
 
 /// Extracts the newest version in the form that older versions have.
@@ -244,6 +266,23 @@ mod tests {
             merge_pages(&Vec::from_iter(pages), 10).keys[0].older.len()
         };
         assert_eq!([listed([0, 5, 5]), listed([0, 5, 0]), listed([0; 3])], [1, 0, 0]);
+    }
+
+    #[test]
+    fn node_without_a_share_revives_no_destroyed_key() {
+        let listed = |revision, serving: &[u32]| {
+            let gone =
+                KeySummary { lifecycle: DESTROYED.into(), revision: 4, ..summary(1, 7, &[], &[]) };
+            let lifecycle = "pending-deletion".into();
+            let waits =
+                KeySummary { lifecycle, revision, deletion: 1, ..summary(2, 7, serving, &[]) };
+            let pages = [(1, gone), (2, waits)].map(|(node, key)| {
+                let page = ListKeysResponse { keys: vec![key], next: String::new() };
+                (NodeIndex::new(node).expect("not 0"), page)
+            });
+            is_destroyed(&merge_pages(&pages, 10).keys[0])
+        };
+        assert_eq!([listed(4, &[]), listed(4, &[2]), listed(5, &[])], [true, false, false]);
     }
 
     #[test]
