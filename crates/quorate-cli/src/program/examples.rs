@@ -3,14 +3,18 @@
 //! `examples.txt` has a section for each command, which runs from `[path]` to an empty line.
 
 use clap::Command;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 const EXAMPLES: &str = include_str!("examples.txt");
 
 /// The example lines for a path such as `key create`. The empty path is `quorate` itself.
 pub(crate) fn lines(path: &str) -> impl Iterator<Item = &'static str> {
-    let heading = format!("[{}]", path.trim());
-    let section = EXAMPLES.lines().skip_while(move |line| *line != heading).skip(1);
-    section.take_while(|line| !line.is_empty())
+    // Each start of the program asks for every command, so the text is read only once.
+    static SECTIONS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+        let section = |text: &'static str| text.trim_start().strip_prefix('[')?.split_once("]\n");
+        EXAMPLES.split("\n\n").filter_map(section).collect()
+    });
+    SECTIONS.get(path.trim()).copied().unwrap_or_default().lines()
 }
 
 /// Adds examples to the help of the command at `path`, and of all its subcommands.
