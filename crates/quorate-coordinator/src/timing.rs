@@ -134,6 +134,8 @@ pub(crate) const MAX_SCHEDULE_RETRY_MILLIS: u64 = 60 * 60 * 1000;
 pub(crate) const SCHEDULE_SLACK_MILLIS: u64 = 10 * 60 * 1000;
 /// The difference from which a node's clock is reported: the window that nodes allow requests.
 pub(crate) const CLOCK_SLACK_MILLIS: u64 = 30_000;
+/// The time for which a call of an earlier release is reported. It covers a monthly job.
+pub(crate) const EARLIER_CALLS_MILLIS: u64 = 35 * 24 * 60 * 60 * 1000;
 /// The pause between two rounds of completions. Without a gap, it reads memory only.
 pub(crate) const COMPLETION_TICK: Duration = Duration::from_millis(500);
 /// The first pause after a failed completion. Its member may only have been in quarantine.
@@ -227,6 +229,8 @@ pub const HEALTHCHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between two comparisons of a node's orders with its peers'. They spread an order that an
 /// operator gave to a single node, while no node was away.
 pub(crate) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// The wait for the first further comparison after a node's return. Most catch-ups have ended by then.
+pub(crate) const FIRST_RECHECK: Duration = Duration::from_secs(5);
 /// The time for which a reading of all nodes holds while none reports a change. Its repetition mends
 /// what has failed unnoticed.
 pub(crate) const UNCHANGED_LIFETIME: Duration = Duration::from_secs(3 * 60 * 60);

@@ -10,6 +10,7 @@
 //! other.
 
 mod missed;
+mod rechecks;
 
 use super::CatchUp;
 use crate::{catch_up::behind, timing};
@@ -20,6 +21,7 @@ use quorate_rpc::{
     v1::{CheckpointRequest, CheckpointResponse, WitnessRequest, node_client::NodeClient},
 };
 use quorate_types::{BootId, Format, NodeIndex, Sighting, SignedCheckpoint, SignedWitness, Split};
+use rechecks::Rechecks;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -55,6 +57,10 @@ struct Findings {
     lacks: bool,
     /// Whether the regular comparison of the node's orders with its peers' is due.
     is_comparison_due: bool,
+    /// Whether one of the [`Rechecks`] is due.
+    is_recheck_due: bool,
+    /// Whether the node had restarted or missed a call before this visit.
+    was_away: bool,
 }
 
 /// The schedule of visits to one node.
@@ -68,6 +74,7 @@ struct VisitPlan {
     /// The time at which the node's orders are next compared with its peers', though nothing
     /// happened.
     compared: Instant,
+    rechecks: Rechecks,
     last: Findings,
 }
 
@@ -81,6 +88,7 @@ impl Default for VisitPlan {
             moved: false,
             lacks: false,
             compared: now + timing::COMPARISON_INTERVAL,
+            rechecks: Rechecks::default(),
             last: Findings::default(),
         }
     }
@@ -101,6 +109,7 @@ pub(crate) async fn visit_all(catch_up: Arc<CatchUp>, stop: CancellationToken) {
                 plan.busy = true;
                 plan.last.owed |= std::mem::take(&mut plan.moved);
                 plan.last.lacks |= std::mem::take(&mut plan.lacks);
+                plan.last.is_recheck_due |= plan.rechecks.take_due(Instant::now());
                 if plan.compared <= Instant::now() {
                     plan.last.is_comparison_due = true;
                     plan.compared = Instant::now() + timing::COMPARISON_INTERVAL;
@@ -150,9 +159,14 @@ pub(crate) async fn visit_all(catch_up: Arc<CatchUp>, stop: CancellationToken) {
 fn note(nodes: &mut BTreeMap<NodeIndex, VisitPlan>, node: NodeIndex, last: Findings) {
     // The node may have left the roster during the visit.
     let Some(plan) = nodes.get_mut(&node) else { return };
-    let has_returned = last.reachable && !plan.last.reachable;
+    // A restart between two visits shows only in the boot id.
+    let has_returned = last.reachable && (!plan.last.reachable || last.boot != plan.last.boot);
+    let needs_rechecks = has_returned || last.was_away;
     (plan.busy, plan.visited) = (false, Instant::now());
     plan.last = last;
+    if needs_rechecks {
+        nodes.values_mut().for_each(|plan| plan.rechecks.restart(Instant::now()));
+    }
     if has_returned {
         // The node may hold orders that its peers lack, and some peers may wait for its sighting.
         for (_, other) in nodes.iter_mut().filter(|(n, o)| **n != node && o.last.reachable) {
@@ -243,6 +257,7 @@ impl Visit {
             boot: Some(boot),
             shown: last.shown,
             used,
+            was_away: back,
             ..read(&answer)
         };
         // A new process or a new sighting is progress, which resets the back-off.
@@ -265,7 +280,7 @@ impl Visit {
         }
         // A node that has just come back was caught up above, which settles the earlier gap.
         next.lacks = self.bring_reports(answer).await || last.lacks && !back;
-        if last.is_comparison_due && !back {
+        if !back && (last.is_comparison_due || last.is_recheck_due && self.may_differ().await) {
             self.compare_orders(&mut next).await;
         }
         self.bring_missed(&mut next).await;

@@ -57,6 +57,13 @@ impl Visit {
         None
     }
 
+    /// Returns false only if the summaries show that the node holds the same orders as its peers.
+    pub(super) async fn may_differ(&self) -> bool {
+        let summaries =
+            self.catch_up.nodes.summaries(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
+        summaries.is_none_or(|summaries| !summaries.has_all_orders(self.node))
+    }
+
     /// Performs the regular comparison, if any node differs or has changed since. With few keys
     /// that is a whole catch-up. With many it leaves out their epochs, which take minutes to compare,
     /// and which only an absent node misses.
