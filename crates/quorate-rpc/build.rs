@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 24] = [
+const FILES: [&str; 25] = [
     "audit",
     "authority",
     "board",
@@ -23,6 +23,7 @@ const FILES: [&str; 24] = [
     "pipeline",
     "recovery",
     "relay",
+    "releases",
     "rounds",
     "schedule",
     "types",

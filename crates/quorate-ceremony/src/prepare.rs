@@ -72,7 +72,9 @@ pub(crate) fn prepare(
     let Adopted { mut history, mut persist } = adopted;
     // A schedule is signed once and applied often. Only the nodes' clocks keep a conductor from
     // using up its runs at once.
-    if plan.is_again() && !completes(state, &plan) {
+    if completes(state, &plan) {
+        check_completion_allowed(&plan, findings.repair)?;
+    } else if plan.is_again() {
         check_reshare_due(&plan, history.in_force_since, findings.repair, now)?;
     }
     check_rotation_due(&plan, now)?;
@@ -166,6 +168,16 @@ fn completes(state: &VersionState, plan: &Plan) -> bool {
     let is_whole =
         |birth: &KeyRecord| absence::without_receipt(&birth.certificate).next().is_none();
     plan.is_completion() && !state.record.as_ref().is_some_and(is_whole)
+}
+
+/// Checks that operators have opted in to refreshes under the order that has created a version.
+/// Clients of earlier releases refuse the epoch of such a refresh, and a completion is one.
+fn check_completion_allowed(plan: &Plan, repair: Repair) -> Result<(), Fault> {
+    if repair.rule.is_some() || plan.repeats().is_some() {
+        return Ok(());
+    }
+    let rule = "without the refresh rule, only `quorate share repair` supplies a missing share";
+    Err(OrderError::Rule(rule.into()).into())
 }
 
 /// Checks by this node's clock that an order's schedule, or the cluster's rule, lets it apply again.

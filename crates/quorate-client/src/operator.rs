@@ -15,6 +15,7 @@ mod orders;
 mod paging;
 mod parties;
 mod recovery;
+mod releases;
 mod schedules;
 pub(crate) mod submit;
 mod withdrawals;
@@ -29,6 +30,8 @@ pub use clients::{AccessOrders, ClientEntry, NEVER};
 pub use history::HistoryBounds;
 pub use keys::KeyFilter;
 pub use parties::Beside;
+#[doc(hidden)]
+pub use releases::EarlierClients;
 #[doc(hidden)]
 pub use schedules::{ListedSchedule, ScheduleEnd, ScheduleScope};
 pub use submit::{CarriedOut, Moved};

@@ -14,6 +14,7 @@ pub(crate) mod log;
 pub(crate) mod news;
 pub mod observe;
 pub mod orders;
+pub(crate) mod releases;
 pub(crate) mod schedules;
 pub(crate) mod tls;
 pub(crate) mod uses;

@@ -29,6 +29,7 @@ mod paging;
 mod pairing;
 mod readers;
 mod relay;
+mod releases;
 mod rooms;
 pub mod schedule;
 pub mod server;

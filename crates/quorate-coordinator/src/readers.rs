@@ -7,13 +7,15 @@
 use crate::{
     metrics::Metrics,
     nodes::{Nodes, authority::parse_order},
+    releases::EarlierCalls,
     timing,
 };
 use quorate_crypto::PublicKey;
 use quorate_host::sync::lock;
 use quorate_quorum::{Outcome, reads::Read};
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, Peer, bounded, stated_memberships,
+    CallerRelease, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, Peer, bounded,
+    stated_memberships,
     v1::{ReadableRequest, ReadableResponse, Reader as Kind, readers_client::ReadersClient},
 };
 use quorate_types::{KeyName, NodeIndex, Order};
@@ -39,16 +41,19 @@ const MAX_EARLY_READS: usize = 16;
 pub(crate) struct Caller {
     identity: Option<PublicKey>,
     statements: Vec<Vec<u8>>,
+    /// `None` for a request on a stream, which has no headers of its own.
+    pub(crate) release: Option<CallerRelease>,
 }
 
 impl Caller {
     pub(crate) fn from_peer(peer: Peer) -> Self {
-        Self { identity: Some(peer.key), statements: Vec::new() }
+        Self { identity: Some(peer.key), statements: Vec::new(), release: None }
     }
 
     pub(crate) fn new<T>(request: &Request<T>) -> Self {
         let identity = Peer::from_request(request).map(|peer| peer.key);
-        Self { identity, statements: stated_memberships(request.metadata()) }
+        let release = Some(CallerRelease::from_metadata(request.metadata()));
+        Self { identity, statements: stated_memberships(request.metadata()), release }
     }
 }
 
@@ -90,6 +95,7 @@ pub(crate) struct Readers {
     early_reads: Semaphore,
     /// The clients that operators have named as readers.
     named: Mutex<BTreeSet<PublicKey>>,
+    pub(crate) earlier: EarlierCalls,
 }
 
 impl Readers {
@@ -102,6 +108,7 @@ impl Readers {
             known_lookups: Semaphore::new(MAX_KNOWN_LOOKUPS),
             early_reads: Semaphore::new(MAX_EARLY_READS),
             named: Mutex::default(),
+            earlier: EarlierCalls::new(),
         }
     }
 
@@ -221,6 +228,10 @@ impl Readers {
     }
 
     fn admit(&self, caller: Caller, kind: Kind) -> Result<Reader, Fault> {
+        if let (Kind::Client, Some(client), Some(release)) = (kind, caller.identity, caller.release)
+        {
+            self.earlier.note(client, release);
+        }
         if let Some(identity) = caller.identity {
             let mut known = lock(&self.known);
             if known.len() >= MAX_KNOWN {

@@ -14,6 +14,7 @@ use crate::{
         log::LogService,
         observe::observe,
         orders::OrdersService,
+        releases::ReleasesService,
         schedules::SchedulesService,
         tls::{TlsService, names},
         uses::UsesService,
@@ -47,6 +48,7 @@ use quorate_rpc::{
         news_server::NewsServer,
         orders_server::OrdersServer,
         recovery_server::RecoveryServer,
+        releases_server::ReleasesServer,
         schedule_ends_server::ScheduleEndsServer,
         schedules_server::SchedulesServer,
         shares_server::SharesServer,
@@ -310,6 +312,7 @@ pub(crate) fn serve<'a>(
         let history = HistoryServer::new(HistoryService(Arc::clone(state)))
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        let releases = ReleasesServer::new(ReleasesService(Arc::clone(state)));
         let distances = DistancesServer::new(DistancesService(Arc::clone(state)));
         let current = Arc::clone(state);
         let rooms =
@@ -319,6 +322,7 @@ pub(crate) fn serve<'a>(
             .add_service(&orders, schedules)
             .add_service(&orders, ends)
             .add_service(&orders, history)
+            .add_service(&orders, releases.max_decoding_message_size(MAX_REQUEST_BYTES))
             .add_service(&requests, keys)
             .add_pipeline(&requests, KeysService(Arc::clone(state)))
             .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))

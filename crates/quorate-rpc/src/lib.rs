@@ -44,6 +44,7 @@ mod names;
 mod pipeline;
 mod pulse;
 mod reach;
+mod release;
 mod reservation;
 /// Not a stable interface.
 #[doc(hidden)]
@@ -79,6 +80,8 @@ pub use names::keep_addresses_in;
 pub use pipeline::{Pipeline, PipelineHandler};
 #[doc(hidden)]
 pub use pulse::Pulse;
+#[doc(hidden)]
+pub use release::CallerRelease;
 pub use server::{OpenPort, ServeError, Server, ServerBuilder, ServerHandle};
 pub use statements::{state_memberships, stated_memberships};
 pub use status::{Fault, FaultKind, Retry};

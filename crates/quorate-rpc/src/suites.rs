@@ -79,11 +79,11 @@ fn suite_of(order: &[u8]) -> Option<Suite> {
 const RSA_LAYER: u8 = 1;
 const HYBRID_LAYER: u8 = 2;
 /// RSA's layer on a key that decrypts. It is encoded like the first, but earlier releases refuse it.
-const OAEP_LAYER: u8 = 3;
+pub(crate) const OAEP_LAYER: u8 = 3;
 
 const HEADER: &str = "quorate-suites";
 const MANDATES_HEADER: &str = "quorate-mandates";
-const LAYERS_HEADER: &str = "quorate-layers";
+pub(crate) const LAYERS_HEADER: &str = "quorate-layers";
 
 #[cfg(test)]
 mod tests {

@@ -35,7 +35,17 @@ fn completion(world: &World, birth: &KeyRecord) -> Conductor {
     Conductor::completion(Arc::clone(&world.cluster), &birth, PACE).unwrap()
 }
 
+/// An interval for the refresh rule, in seconds.
+const YEARLY: Option<u32> = Some(366 * 86_400);
+
+/// Completes a version under the refresh rule, and ends the rule.
 pub(super) fn complete(world: &mut World, key: &mut Key) {
+    world.refresh_rule = YEARLY;
+    run_completion(world, key);
+    world.refresh_rule = None;
+}
+
+fn run_completion(world: &mut World, key: &mut Key) {
     let mut conductor = completion(world, &key.birth);
     let outcome = world.run(&mut conductor, away(&[]));
     let moved = key.moved(key.order.clone(), outcome);
@@ -73,6 +83,15 @@ fn absent_member_gets_its_share_by_the_completion() {
     assert!(key.newest.verify(&world.cluster).is_err(), "it is no second birth");
     key.reshare(world, &To { nodes: &[1, 2, 3, 4], t: 3, q: 4 });
     key.is_whole(world, &[1, 2, 4]);
+}
+
+#[test]
+fn members_refuse_a_completion_without_the_rule() {
+    let world = &mut World::new();
+    let key = born_with(world, away(&[2]));
+    assert!(matches!(begin(world, key.descent()), Err(Fault::Order(OrderError::Rule(_)))));
+    world.refresh_rule = YEARLY;
+    begin(world, key.descent()).unwrap();
 }
 
 #[test]
@@ -135,6 +154,7 @@ fn dealer_that_fails_is_left_out() {
 fn completion_is_kept_until_all_can_receive() {
     let world = &mut World::new();
     let mut key = born_with(world, away(&[2]));
+    world.refresh_rule = YEARLY;
     for step in [StepKind::Prepare, StepKind::Receive] {
         let mut conductor = completion(world, &key.birth);
         failed(world.run(&mut conductor, |_, ticket, _| {
@@ -159,7 +179,9 @@ fn order_completes_once_and_only_a_gap() {
     assert_eq!(begin(world, key.descent()), Err(Fault::Parent));
     key.birth.certificate.receipts.pop();
     let stripped = Descent { birth: key.birth, newest: None };
-    assert!(matches!(begin(world, stripped), Err(Fault::Order(OrderError::Rule(_)))));
+    assert!(matches!(begin(world, stripped.clone()), Err(Fault::Order(OrderError::Rule(_)))));
+    world.refresh_rule = YEARLY;
+    assert!(matches!(begin(world, stripped), Err(Fault::NotDue { .. })));
 
     // Without the cluster's rule, an order of an earlier release authorises nothing, whatever its `q`.
     let world = &mut World::new();
@@ -198,6 +220,7 @@ fn later_move_ends_the_completion() {
     let order = key.order(world, &To { nodes: &[1, 3, 4, 5], t: 3, q: 4 });
     let mut conductor = key.conductor(world, &order);
     failed(world.run(&mut conductor, away(&[2, 5])));
+    world.refresh_rule = YEARLY;
     let refusal = begin(world, key.descent());
     assert!(matches!(refusal, Err(Fault::Chain(ChainFault::Superseded { .. }))), "{refusal:?}");
 }
@@ -219,7 +242,7 @@ fn scheduled_version_is_completed_before_its_refresh() {
             .unwrap();
     let birth = born(world.run(&mut conductor, away(&[2])));
     let mut key = Key { newest: birth.clone(), birth, order: order.clone(), earlier: Vec::new() };
-    complete(world, &mut key);
+    run_completion(world, &mut key);
     key.is_whole(world, &[1, 2, 3]);
     let mut conductor = Conductor::again(cluster, order, key.descent(), PACE).unwrap();
     let (reason, ..) = failed(world.run(&mut conductor, away(&[])));

@@ -1,5 +1,7 @@
 //! `quorate doctor`: the findings of the status, and the safeguards that a cluster lacks.
 
+mod shares;
+
 use super::{
     check::{CheckLevel, verdict},
     plan::{FILE, file::Source},
@@ -20,6 +22,7 @@ use quorate_client::{
     admin::{Finding, Health, Severity, internal::identities::too_old},
     backup::{Arrangement, BackupState, Backups},
     board::Inbox,
+    operator::EarlierClients,
 };
 use quorate_types::{KeyName, Millis, NodeIndex, Roster, authority::query::Setup};
 use serde_json::{Value, json};
@@ -32,6 +35,10 @@ use std::{
 const YEAR: u32 = 380;
 /// The days that new custodians have for their first check, and after which a fetched copy is old.
 const MONTH: u64 = 30;
+
+/// The price of the refresh rule.
+const LOCKS_OUT: &str =
+    "the rule locks out clients, gateways and plugins of release 0.1.1 or earlier";
 
 /// What no question to the cluster answers.
 const UNSEEN: &str = "whether operators' keys are on paper, where backups and archives are stored, and the stores of gateways";
@@ -94,13 +101,15 @@ pub(crate) async fn diagnose(
     let (admin, inbox) = (admin(operator), Inbox::new(operator));
     let (health, pending) = tokio::join!(Box::pin(admin.health()), Box::pin(inbox.findings()));
     let mut found = Box::pin(Safeguards::read(operator, &health, home)).await;
+    let missing = shares::missing(&health);
     found.unchecked.splice(..0, health.unchecked);
     // What is missing can be a choice. What the status reports is an event, except for a lone coordinator.
     let is_choice = |finding: &Finding| {
         ["coordinators", "operators"].contains(&finding.about)
             && !finding.text.contains("not answer")
     };
-    let events = health.findings.into_iter().chain(pending).map(|event| (is_choice(&event), event));
+    let events = health.findings.into_iter().chain(missing).chain(pending);
+    let events = events.map(|event| (is_choice(&event), event));
     let lacking = std::mem::take(&mut found.lacking).into_iter().map(|finding| (true, finding));
     let mut all: Vec<_> = events.chain(lacking).collect();
     all.sort_by_key(|(_, finding)| std::cmp::Reverse(finding.severity));
@@ -118,11 +127,12 @@ pub(crate) async fn diagnose(
 impl Safeguards {
     pub(crate) async fn read(operator: &Operator, health: &Health, home: &Path) -> Self {
         let backups = Backups::new(operator);
-        let (backup, board, cooling, setups) = tokio::join!(
+        let (backup, board, cooling, setups, earlier) = tokio::join!(
             Box::pin(backups.arrangement()),
             Box::pin(operator.client().read_board(Section::Cooling, None)),
             Box::pin(operator.cooling_off()),
             Box::pin(operator.setups()),
+            Box::pin(operator.earlier_clients()),
         );
         let (mut found, roster) = (Self::default(), health.cluster.roster());
         match backup {
@@ -130,11 +140,17 @@ impl Safeguards {
             Err(error) => found.unchecked.push(format!("could not check the backup: {error}")),
         }
         match board.map(|reading| refresh::interval(&reading.sheet())) {
-            Ok(Some(every)) => found.refresh(every, Box::pin(rule::left_out(operator)).await),
+            Ok(Some(every)) => {
+                found.refresh(every, Box::pin(rule::left_out(operator)).await);
+                found.locked_out(&earlier);
+            }
             Ok(None) => found.warn(
                 "refresh",
                 "no rule refreshes the shares of all keys, so a thief can collect them slowly",
-                rule("refresh_every = \"30d\""),
+                format!(
+                    "{}; but {LOCKS_OUT}, so upgrade them first. {earlier}",
+                    rule("refresh_every = \"30d\"")
+                ),
             ),
             Err(error) => {
                 found.unchecked.push(format!("could not check the refresh rule: {error}"))
@@ -179,6 +195,19 @@ impl Safeguards {
                 self.warn("refresh", &text, "quorate share refresh KEY, once for each".into());
             }
             Err(error) => self.unchecked.push(format!("could not check the refreshes: {error}")),
+        }
+    }
+
+    /// Names the clients that the rule in force may have locked out.
+    fn locked_out(&mut self, earlier: &EarlierClients) {
+        let text = format!("{LOCKS_OUT}. {earlier}");
+        let off = rule("refresh_every = \"off\"");
+        let mend = format!("upgrade them; or {off}, and then quorate share refresh --all");
+        // A client that was upgraded since must not fail the check for weeks.
+        if earlier.last_certain_call().is_some_and(|at| now() < at.plus(Millis::DAY)) {
+            self.warn("refresh", &text, mend);
+        } else if earlier.has_any() {
+            self.note("refresh", text, mend);
         }
     }
 

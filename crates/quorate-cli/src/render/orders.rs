@@ -67,6 +67,12 @@ fn describe_order(
             "  ABSENT NODES  get their shares later, by one refresh without a further order".into(),
         );
         lines.push("                earlier releases cannot use the version after that".into());
+        if quorate_types::schedule::refresh_of_new_versions(order).is_none() {
+            lines.push(
+                "                so it needs the refresh rule; otherwise order `share repair`"
+                    .into(),
+            );
+        }
     } else if quorate_types::Terms::stated(&order.action).is_some_and(|terms| {
         terms.is_birth()
             && terms.scheme().is_hybrid()

@@ -1,4 +1,4 @@
-//! The losses by rules about approvals, by mandates and by backup orders.
+//! The losses by rules about approvals and refreshes, by mandates and by backup orders.
 
 use super::{Consequence, Onset, Scene, names};
 use crate::{backup::withdraws, board::replacing_command};
@@ -30,6 +30,12 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
             replaced.flat_map(|old| mandate_change(old, new)).chain(escapes(scene, new)).collect()
         }
         Notice::OwnerRule(_) => scene.own_nodes.iter().flat_map(|own| shapes(scene, own)).collect(),
+        Notice::RefreshRule(rule) if rule.every > 0 => {
+            let who = "every client, gateway and plugin of release 0.1.1 or earlier";
+            let what = "can lose the use of each key that the rule refreshes or repairs";
+            let remedy = format!("upgrade them first. {}", scene.earlier_clients);
+            vec![Consequence::new(who, what, Onset::WithEffect).with_remedy(remedy)]
+        }
         // The others take nothing, or state their loss in full, as a freeze does.
         _ => Vec::new(),
     }

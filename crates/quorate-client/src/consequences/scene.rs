@@ -7,7 +7,7 @@ use crate::{
         ApprovalRule, CoolingOff, Frozen, MandateStage, MandateStatus, Papers, Pending, Stage,
     },
     error::Error,
-    operator::{ClientEntry, ListedSchedule, Operator, ScheduleScope},
+    operator::{ClientEntry, EarlierClients, ListedSchedule, Operator, ScheduleScope},
     timing::CONSEQUENCE_LOOKUP,
 };
 use futures_util::future::{join_all, try_join_all};
@@ -46,6 +46,8 @@ pub(super) struct Scene {
     pub(super) backup: Option<VerifiedDecree>,
     /// The own nodes that a posting names.
     pub(super) own_nodes: Option<OwnNodes>,
+    /// The clients that a refresh rule may lock out.
+    pub(super) earlier_clients: EarlierClients,
     /// The parts that were needed, and did not arrive.
     pub(super) unread: BTreeSet<&'static str>,
 }
@@ -138,6 +140,9 @@ impl Scene {
         let is_needed = matches!(notice, Notice::Mandate(_) | Notice::EndMandate(_));
         if let Notice::OwnerRule(rule) = notice {
             self.own_nodes = rule.nodes(&operator.cluster());
+        }
+        if matches!(notice, Notice::RefreshRule(rule) if rule.every > 0) {
+            self.earlier_clients = Box::pin(operator.earlier_clients()).await;
         }
         let is_shaped = self.own_nodes.is_some();
         let (mandates, rules, schedules) = tokio::join!(

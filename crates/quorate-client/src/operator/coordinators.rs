@@ -36,7 +36,7 @@ impl Operator {
     }
 
     /// Returns the transports that accept only this coordinator's key.
-    fn routes_to(
+    pub(super) fn routes_to(
         &self,
         coordinator: &CoordinatorEntry,
     ) -> Result<Vec<CoordinatorTransport>, Error> {

@@ -133,11 +133,15 @@ impl Keys for KeysService {
     ) -> Result<Response<EvaluateResponse>, Status> {
         let deadline = Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT);
         let (peer, caller) = (Peer::from_request(&request), Caller::new(&request));
+        let release = caller.release;
         let result = self.relay(peer, caller, request.into_inner(), deadline).await;
         let mut response = Response::new(result?);
         // Anyone can provoke refusals, so they must not keep an anonymous connection open.
         if !has_partials(response.get_ref()) {
             response.extensions_mut().insert(Unserved);
+        } else if let (Some(peer), Some(release)) = (peer, release) {
+            // A client that has its keys cached makes no other call.
+            self.0.readers.earlier.note(peer.key, release);
         }
         Ok(response)
     }

@@ -58,7 +58,8 @@ impl Refusals {
             return quotes;
         }
         let gap = format!(
-            "created without {}; a coordinator completes the shares once all members answer",
+            "created without {}; a coordinator completes the shares once all members answer, if the \
+             refresh rule is on; otherwise operators run `quorate share repair NODE`",
             names(awaited, roster)
         );
         if quotes.is_empty() { gap } else { format!("{gap}; {quotes}") }

@@ -30,6 +30,8 @@ struct Gap {
     members: Vec<NodeIndex>,
     due: Instant,
     failures: u32,
+    /// Whether only the refresh rule allows its completion.
+    needs_rule: bool,
 }
 
 impl Gaps {
@@ -37,7 +39,8 @@ impl Gaps {
     pub(crate) fn note(&self, version: Version) {
         let mut noted = lock(&self.0);
         if noted.open.len() < MAX_VERSIONS && !noted.dismissed.contains(&version) {
-            let gap = Gap { members: Vec::new(), due: Instant::now(), failures: 0 };
+            let gap =
+                Gap { members: Vec::new(), due: Instant::now(), failures: 0, needs_rule: false };
             noted.open.entry(version).or_insert(gap);
         }
     }
@@ -49,9 +52,18 @@ impl Gaps {
     }
 
     /// Returns some versions that are due, and have no member that is known to be `away`.
-    pub(crate) fn due(&self, away: &BTreeSet<NodeIndex>, most: usize) -> Vec<Version> {
+    pub(crate) fn due(
+        &self,
+        away: &BTreeSet<NodeIndex>,
+        has_rule: bool,
+        most: usize,
+    ) -> Vec<Version> {
         let (noted, now) = (lock(&self.0), Instant::now());
-        let is_due = |gap: &Gap| gap.due <= now && !gap.members.iter().any(|m| away.contains(m));
+        let is_due = |gap: &Gap| {
+            (has_rule || !gap.needs_rule)
+                && gap.due <= now
+                && !gap.members.iter().any(|m| away.contains(m))
+        };
         let due = noted.open.iter().filter(|(_, gap)| is_due(gap));
         due.take(most).map(|(version, _)| version.clone()).collect()
     }
@@ -60,6 +72,13 @@ impl Gaps {
     pub(crate) fn await_members(&self, version: &Version, members: Vec<NodeIndex>) {
         if let Some(gap) = lock(&self.0).open.get_mut(version) {
             gap.members = members;
+        }
+    }
+
+    /// Keeps a version back while the cluster has no refresh rule.
+    pub(crate) fn await_rule(&self, version: &Version) {
+        if let Some(gap) = lock(&self.0).open.get_mut(version) {
+            gap.needs_rule = true;
         }
     }
 
@@ -95,11 +114,13 @@ mod tests {
     fn gap_waits_for_members_and_after_failures() {
         let (gaps, node) = (Gaps::default(), NodeIndex::new(5).unwrap());
         let version: Version = ("k".parse().unwrap(), KeyVersion::FIRST);
-        let due = |away: &[NodeIndex]| gaps.due(&away.iter().copied().collect(), 8).len();
+        let due = |away: &[NodeIndex]| gaps.due(&away.iter().copied().collect(), true, 8).len();
         gaps.note(version.clone());
         assert_eq!(due(&[node]), 1, "its committee is not known yet");
         gaps.await_members(&version, vec![node]);
         assert_eq!((due(&[node]), due(&[])), (0, 1));
+        gaps.await_rule(&version);
+        assert_eq!((gaps.due(&BTreeSet::new(), false, 8).len(), due(&[])), (0, 1));
         gaps.put_off(&version, |_| Duration::from_secs(3600));
         gaps.note(version.clone());
         assert_eq!(due(&[]), 0, "a member cannot hurry it by another report");

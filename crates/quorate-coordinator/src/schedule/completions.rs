@@ -1,9 +1,11 @@
 //! Completes the versions that were born without a member, once all of their members are back
-//! (`docs/protocol/ceremonies.md`).
+//! (`docs/protocol/ceremonies.md`). Clients of earlier releases refuse the result, so operators must
+//! have opted in: by the refresh rule, or by a refresh schedule in the order that creates the version.
 
 use super::{AT_ONCE, Scheduler};
 use crate::{ceremony::conduct::ScheduleFailure, nodes::gaps::Version, timing};
 use quorate_ceremony::fault::{CHAIN, DESTROYED};
+use quorate_host::sync::lock;
 use quorate_rpc::Deadline;
 use quorate_types::{absence, schedule};
 use std::sync::Arc;
@@ -14,10 +16,11 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
     loop {
         tokio::time::sleep(timing::COMPLETION_TICK).await;
         let away = scheduler.nodes.away().clone();
+        let has_rule = lock(scheduler.schedules.rule()).every.is_some();
         let mut running = JoinSet::new();
-        for version in scheduler.nodes.gaps.due(&away, AT_ONCE) {
+        for version in scheduler.nodes.gaps.due(&away, has_rule, AT_ONCE) {
             let scheduler = Arc::clone(&scheduler);
-            running.spawn(async move { scheduler.complete(version).await });
+            running.spawn(async move { scheduler.complete(version, has_rule).await });
         }
         // Waiting for all keeps a completion from being started twice.
         while running.join_next().await.is_some() {}
@@ -25,7 +28,7 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
 }
 
 impl Scheduler {
-    async fn complete(&self, id: Version) {
+    async fn complete(&self, id: Version, has_rule: bool) {
         let ((key, version), gaps) = (&id, &self.nodes.gaps);
         let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
         let pause = |failures: u32| {
@@ -45,6 +48,9 @@ impl Scheduler {
             || !schedule::retired(order.order(), self.nodes.cluster().roster()).is_empty()
         {
             return gaps.dismiss(id);
+        }
+        if !has_rule && schedule::refresh_of_new_versions(order.order()).is_none() {
+            return gaps.await_rule(&id);
         }
         let members: Vec<_> = known.public().committee.indices().collect();
         let is_one_away = members.iter().any(|member| self.nodes.away().contains(member));

@@ -304,7 +304,9 @@ impl Status {
         } else if self.reach.pin_advice().is_some() {
             return member.then(|| format!("is at epoch {behind}, not the pinned one"));
         } else if member && is_awaited && !answer.serves() {
-            notes.push(format!("{AWAITS}; if that lasts: `quorate share repair {node}`"));
+            notes.push(format!(
+                "{AWAITS}; otherwise, or if that lasts: `quorate share repair {node}`"
+            ));
         } else if member && epoch != Some(self.epoch()) {
             notes.push(format!("is at epoch {behind}: `quorate share repair {node}`"));
         } else if member && !answer.serves() {
@@ -450,7 +452,8 @@ fn parse_reply(answer: Result<Vec<u8>, String>) -> Reply {
     }
 }
 
-const AWAITS: &str = "missed the creation, and gets its share once all members answer";
+const AWAITS: &str =
+    "missed the creation, and gets its share once all members answer, if the refresh rule is on";
 const LEFT: &str = "has left the roster: `quorate cluster apply`";
 
 /// The SPARE column: how many more nodes may fail, or how many are missing.

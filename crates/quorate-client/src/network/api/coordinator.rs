@@ -83,6 +83,22 @@ impl CoordinatorTransport {
         Self { party, failover, statements: Arc::default() }
     }
 
+    /// Lists the coordinator's recent callers that may run an earlier release.
+    pub(crate) fn earlier_callers(
+        &self,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::ListEarlierResponse, Fault>> {
+        Box::pin(async move {
+            let call = |channel| async move {
+                let client = v1::releases_client::ReleasesClient::new(channel);
+                let request = deadline.request(v1::ListEarlierRequest {})?;
+                let mut client = bounded!(client, quorate_rpc::MAX_REQUEST_BYTES);
+                Ok(client.list_earlier(request).await?.into_inner())
+            };
+            self.failover.call(deadline, call).await
+        })
+    }
+
     /// Creates the transport to a coordinator outside the roster, which must prove `key`.
     pub(crate) fn beside(
         identity: &IdentityKey,
