@@ -138,6 +138,13 @@ pub(crate) fn is_open(local: &Local, posting: &Hash) -> bool {
     counts.as_ref().and_then(|c| c.marks.get(posting)).is_some_and(|mark| *mark != Mark::Passed)
 }
 
+/// Returns whether a posting has not passed, and does not depend on the peers' word for that.
+pub(crate) fn is_counted_here(local: &Local, posting: &Hash) -> bool {
+    let counts = sync::read(&local.counts);
+    let mark = counts.as_ref().and_then(|counts| counts.marks.get(posting));
+    mark.is_some_and(|mark| ![Mark::Passed, Mark::FOLLOWS_PEERS].contains(mark))
+}
+
 /// Returns whether peers' word can let a posting pass. A node that counts the wait of an owner's rule
 /// itself, or has its veto, takes none: outside nodes and one deceived newcomer would be enough.
 pub(crate) fn heeds_peers(local: &Local, posting: &Hash) -> Result<bool, Fault> {

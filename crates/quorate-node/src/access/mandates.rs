@@ -34,6 +34,14 @@ pub(crate) fn of_prefix(access: &Access, prefix: &KeyName) -> Result<Option<InFo
     index(access)?.map_or(Ok(None), |index| in_force(access, index.of_prefix(prefix)))
 }
 
+/// Returns whether a posting is a mandate that has taken effect, even if a later one has replaced it.
+pub(crate) fn has_acted(access: &Access, held: &Held) -> Result<bool, Fault> {
+    let Some((given, index)) = mandate::given(held).zip(index(access)?) else { return Ok(false) };
+    let (list, hash) = (index.of_prefix(&given.prefix), held.posting.hash());
+    let Some(at) = list.iter().position(|h| h.posting.hash() == hash) else { return Ok(false) };
+    Ok(in_force(access, &list[..=at])?.is_some_and(|(last, _)| last == hash))
+}
+
 /// Returns the mandates that wait to replace the one in force.
 pub(crate) fn successors(
     access: &Access,

@@ -2,6 +2,7 @@
 
 use super::unfinished;
 use crate::{
+    access::mandates,
     authority::{answers::holds, widening},
     cooling::{self, SECTIONS},
     core::Core,
@@ -232,7 +233,12 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
     let others: Vec<_> =
         others.iter().map(|other| local.sheet(*other)).collect::<Result<_, _>>()?;
     for held in others.iter().flat_map(|sheet| sheet.live(local.now().wall)) {
-        open.push((held, waits.for_posting(held.posting.notice()), false));
+        // A mandate that only narrows has a mark too, but it does not wait, and no veto stops it. A late
+        // node still states it, so that coordinators bring the peers' word.
+        let hash = held.posting.hash();
+        if !(cooling::is_counted_here(local, &hash) && mandates::has_acted(&core.access, held)?) {
+            open.push((held, waits.for_posting(held.posting.notice()), false));
+        }
     }
     cooling::settled(local, |counts, now| {
         for (held, wait, is_listed) in open {
