@@ -3,7 +3,7 @@
 
 use crate::{
     cooling::{latest_vetoes, replaced_rules, rules},
-    freeze::Freezes,
+    freeze::{Freeze, Freezes, Target},
     hybrid,
     mandate::{self, Mandates},
     notice::{Notice, Section},
@@ -12,7 +12,7 @@ use crate::{
     refresh,
     sheet::{Held, Sheet},
 };
-use quorate_types::{Cluster, CodecError, Format, Hash, Millis, Part, Reader, Writer};
+use quorate_types::{Cluster, CodecError, Format, Hash, KeyName, Millis, Part, Reader, Writer};
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
 /// The sections that have lasting postings.
@@ -114,6 +114,18 @@ pub fn confirmed_recovery(
     }
     let is_lifted = |at: u32| cluster.roster_at(at).is_some_and(|(_, hash)| lifted.contains(&hash));
     (1..=cluster.roster().version).rfind(|at| is_lifted(*at) && is_recovery(*at)).unwrap_or(0)
+}
+
+/// Returns the only key that a freeze or a rule concerns. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn key_of(notice: &Notice) -> Option<&KeyName> {
+    match notice {
+        Notice::Freeze(Freeze { target: Target::Key(key), .. }) => Some(key),
+        Notice::ApprovalRule(rule) => Some(&rule.key),
+        Notice::Rule(rule) => rule.key.as_ref(),
+        _ => None,
+    }
 }
 
 /// Returns whether a notice counts with one operator's signature, so that a recovery carries it even

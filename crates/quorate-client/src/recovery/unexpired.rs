@@ -2,12 +2,11 @@
 
 use crate::{error::Error, operator::Operator, timing::now};
 use quorate_board::{
-    Notice, Section, VerifiedPosting,
-    freeze::{Freeze, Target},
-    lasting,
+    Section, VerifiedPosting,
+    lasting::{self, key_of},
 };
 use quorate_recovery::{Recovery, Remains};
-use quorate_types::{Hash, KeyName, VerifiedOrder};
+use quorate_types::{Hash, VerifiedOrder};
 
 /// The postings of some sources that need no new signature.
 #[derive(Debug)]
@@ -70,14 +69,4 @@ pub(super) fn has_lapsed(recovery: &Recovery, posting: &VerifiedPosting) -> bool
     }
     // A name that no key has had may be guarded in advance.
     survey.orders_of(key).next().is_some()
-}
-
-/// Returns the only key that a freeze or a rule concerns.
-pub(super) fn key_of(notice: &Notice) -> Option<&KeyName> {
-    match notice {
-        Notice::Freeze(Freeze { target: Target::Key(key), .. }) => Some(key),
-        Notice::ApprovalRule(rule) => Some(&rule.key),
-        Notice::Rule(rule) => rule.key.as_ref(),
-        _ => None,
-    }
 }

@@ -97,9 +97,11 @@ pub fn prepare(
     }
     for old in &old {
         let shares = old.shares();
-        remains.append(disk::list(&old.store, &old.identity, &old.cluster, &shares));
+        let mut listed = disk::list(&old.store, &old.identity, &old.cluster, &shares);
         offer.warnings.extend(old.warnings());
-        offer.warnings.extend(restrictions::offer(&old.path, &mut remains));
+        let node = old.identity.public();
+        offer.warnings.extend(restrictions::offer(&old.path, &old.cluster, &node, &mut listed));
+        remains.append(listed);
         offer.disks.push(old.summary(shares.len()));
     }
     home::replace(out, &remains.to_volume(), 0o644)?;

@@ -4,13 +4,13 @@ use crate::{
     operator::Operator,
     recovery::{
         RecoveryError,
-        unexpired::{blocking, has_lapsed, key_of},
+        unexpired::{blocking, has_lapsed},
     },
     timing::{ORDER_LIFE, now},
 };
 use quorate_board::{
     Notice, Posting, VerifiedPosting, approvals,
-    lasting::{self, Lasting},
+    lasting::{self, Lasting, key_of},
 };
 use quorate_recovery::{Recovery, last_recovery};
 use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, NodeIndex, VerifiedOrder};
