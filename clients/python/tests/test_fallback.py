@@ -66,8 +66,11 @@ def test_no_buffer_derives_another_secret(client: Client) -> None:
 def test_pipe_that_would_block_has_not_ended(client: Client) -> None:
     reading, writing = os.pipe()
     os.set_blocking(reading, False)
-    with open(reading, "rb", 0) as reader, open(writing, "wb"), pytest.raises(TypeError):
-        client.encrypt_stream("demo", reader, io.BytesIO())
+    with open(reading, "rb", 0) as reader, open(writing, "wb"):
+        # Wrappers such as gevent's file objects are no instances of `io.IOBase`.
+        for each in reader, SimpleNamespace(read=reader.read, fileno=reader.fileno):
+            with pytest.raises(TypeError):
+                client.encrypt_stream("demo", each, io.BytesIO())
 
 
 @on_both

@@ -15,7 +15,7 @@ import pytest
 from fake import FakeCluster, Link
 from vectors import snapshot
 
-from quorate import Client, VerificationError
+from quorate import Client, HomeError, VerificationError
 from quorate.files import replace
 from quorate.home import Home
 from quorate.memberships import TITLE, Membership, Memberships
@@ -28,6 +28,17 @@ def at_once(work: Callable[[int], Any]) -> list[Any]:
     """What each thread returns; raises what one of them raised."""
     with ThreadPoolExecutor(THREADS) as pool:
         return list(pool.map(work, range(THREADS)))
+
+
+def test_home_accepts_the_setting_strict(tmp_path: Path) -> None:
+    home = FakeCluster(tmp_path / "home", n=3, t=2).home
+    config, fingerprint = home / "quorate.toml", Home(home).fingerprint
+    rest = config.read_text()
+    config.write_text(f"strict = true\n{rest}")
+    assert Home(home).fingerprint == fingerprint
+    config.write_text(f"strict = 1\n{rest}")
+    with pytest.raises(HomeError, match="strict: expected true or false"):
+        Home(home)
 
 
 def test_threads_replace_one_pin(tmp_path: Path) -> None:

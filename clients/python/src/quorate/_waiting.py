@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import atexit
 import inspect
-import io
 import itertools
 import os
 import threading
@@ -49,7 +48,7 @@ class InThread:
     async def read(self, reader: Any, size: int) -> bytes:
         data: bytes = reader.read(size)
         # From a file, `None` means "not yet". Taking it for the end would encrypt a truncated plaintext.
-        return data if data is None and isinstance(reader, io.IOBase) else data or b""
+        return data if data is None and hasattr(reader, "fileno") else data or b""
 
     async def write(self, writer: Any, data: bytes) -> None:
         writer.write(data)

@@ -236,8 +236,11 @@ class Client:
 
     def mandated(self) -> Mandated:
         """Returns the calls that this client may make as the holder of a mandate."""
-        native = self._serving()
-        return Mandated(self._office if native is None else AsyncMandated(native._session))
+        if (native := self._serving()) is None:
+            return Mandated(self._office)
+        holder = Mandated(AsyncMandated(native._session))
+        holder._successor = lambda: self._office if self._serving() is None else None
+        return holder
 
     def with_claims(self, claims: Mapping[str, str]) -> Self:
         """Returns a copy whose requests state these claims about their caller, in place of earlier ones.

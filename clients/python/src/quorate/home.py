@@ -154,14 +154,16 @@ class Home:
             config = tomllib.loads(self._read(path, MAX_CONFIG, hint))
         except tomllib.TOMLDecodeError as error:
             raise HomeError(f"{path}: {error}") from None
-        unknown = set(config) - {"fingerprint", "role", "threshold", "coordinators", "renew", "workload"}
-        if unknown:
+        known = {"fingerprint", "role", "threshold", "coordinators", "renew", "strict", "workload"}
+        if unknown := set(config) - known:
             raise HomeError(f"{path}: unknown settings: {', '.join(sorted(unknown))}")
         fingerprint = config.get("fingerprint")
         if not isinstance(fingerprint, str) or not re.fullmatch(r"[0-9a-f]{64}", fingerprint):
             raise HomeError(f"{path}: fingerprint: expected 64 lower-case hexadecimal digits")
         if config.get("role") not in ("client", "operator"):
             raise HomeError(f'{path}: role: expected "client" or "operator"')
+        if not isinstance(config.get("strict", False), bool):  # only the command line uses its value
+            raise HomeError(f"{path}: strict: expected true or false")
         renew = config.get("renew", [])
         if not isinstance(renew, list) or not all(isinstance(word, str) for word in renew):
             raise HomeError(f"{path}: renew: expected a program and its arguments, as a list of texts")
