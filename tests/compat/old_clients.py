@@ -209,8 +209,7 @@ def opt_in_and_out(cluster: Cluster) -> None:
     check("after the rule's end and an ordered refresh")
 
 
-def main() -> None:
-    programs = Path(sys.argv[1]).resolve()
+def test_released_clients_keep_their_keys(programs: Path) -> None:
     with tempfile.TemporaryDirectory() as directory, chdir(directory), closing(Cluster(programs)) as cluster:
         for release in RELEASES:
             install(release)
@@ -223,4 +222,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    test_released_clients_keep_their_keys(Path(sys.argv[1]).resolve())
