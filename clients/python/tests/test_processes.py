@@ -64,6 +64,17 @@ def test_daemon_closes_descriptors_and_keeps_its_files(home: Path, before: str) 
     assert run(home, program) == ""
 
 
+def test_earlier_fork_hook_can_use_a_client(home: Path) -> None:
+    first = "import os; os.register_at_fork(after_in_parent=lambda: opened.append(client.decrypt(sealed)))"
+    program = """
+        opened = []
+        if os.fork() == 0:
+            os._exit(0)
+        assert opened == [b"hello"]
+    """
+    assert run(home, program, first) == ""
+
+
 def test_lost_threads_wake_without_harm(home: Path) -> None:
     program = """
         os.closerange(3, 4096)

@@ -4,7 +4,7 @@ use crate::process::lock;
 use std::{
     cell::Cell,
     sync::{Condvar, Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 thread_local! {
@@ -26,6 +26,8 @@ struct Counts {
     workers: usize,
     calls: usize,
     forks: usize,
+    /// The time at which threads continue although a fork has not ended.
+    reopens: Option<Instant>,
     is_settling: bool,
 }
 
@@ -34,8 +36,11 @@ pub(crate) struct Ticket(&'static Gate);
 
 impl Gate {
     pub(crate) fn enter(&self, is_worker: bool) {
-        let counts = self.changed.wait_while(lock(&self.counts), |counts| counts.forks > 0);
-        let mut counts = counts.unwrap_or_else(PoisonError::into_inner);
+        let mut counts = lock(&self.counts);
+        while counts.forks > 0 && counts.reopens.is_none_or(|at| Instant::now() < at) {
+            let waited = self.changed.wait_timeout(counts, HOOK_PATIENCE);
+            counts = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
         counts.threads += 1;
         counts.workers += usize::from(is_worker);
         IS_WOKEN.set(is_worker);
@@ -53,7 +58,10 @@ impl Gate {
     pub(crate) fn close(&self) {
         let mut counts = lock(&self.counts);
         counts.forks += 1;
-        drop(self.changed.wait_timeout_while(counts, FORK_PATIENCE, |counts| counts.threads > 0));
+        counts.reopens = None;
+        let waited = self.changed.wait_timeout_while(counts, FORK_PATIENCE, |c| c.threads > 0);
+        let mut counts = waited.unwrap_or_else(PoisonError::into_inner).0;
+        counts.reopens = Some(Instant::now() + HOOK_PATIENCE);
     }
 
     pub(crate) fn open(&self) {
@@ -91,5 +99,7 @@ impl Drop for Ticket {
 /// The longest that a fork waits. It exceeds the ten seconds of a home's `renew` command, and keeps
 /// a hanging disk from stopping the whole interpreter.
 const FORK_PATIENCE: Duration = Duration::from_secs(15);
+/// How long threads rest for a fork. The program's own fork hooks run meanwhile, and may wait for a call.
+const HOOK_PATIENCE: Duration = Duration::from_secs(2);
 /// The longest wait for the tasks that a call leaves behind, which is reached only under overload.
 pub(crate) const SETTLE_PATIENCE: Duration = Duration::from_secs(1);

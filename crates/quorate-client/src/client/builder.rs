@@ -2,7 +2,10 @@
 
 use crate::{
     client::{Client, Inner, knowledge::Knowledge},
-    disk::{detour::DetourFile, home::Home, journal::Journal, pins::Pins, statements::Statements},
+    disk::{
+        detour::DetourFile, home::Home, journal::Journal, owner_rule::OwnerPin, pins::Pins,
+        statements::Statements,
+    },
     error::{Error, kind},
     network::{api::NodesTransport, routes::Routes, transport::Transport},
     operation::{ecdsa::stock::Stocks, rsa::absences::Absences, sign::pool::NoncePool},
@@ -217,13 +220,14 @@ impl ClientBuilder {
             None => home.as_ref().map(|home| home.statements(clock)).unwrap_or_default(),
         });
         let mut pins = home.as_ref().map_or_else(Pins::memory, Home::pins);
+        let mut owner_pin = OwnerPin::new(home.as_ref());
         if let Some(known) = self.knowledge.take() {
             // Of two chains that conflict, the home's counts: its owner may have settled a fork.
             if let Ok(Some(longer)) = cluster.extended(known.cluster.chain()) {
                 cluster = longer;
             }
             statements.inherit(known.statements);
-            pins = known.pins;
+            (pins, owner_pin) = (known.pins, known.owner_pin);
         }
         let routes = self.routes(&identity, &cluster, home.as_ref(), &statements)?;
         // Nodes accept no request for longer, so a longer wait would be useless.
@@ -245,7 +249,7 @@ impl ClientBuilder {
             grant_ends: GrantEnds::default(),
             is_reader: false.into(),
             pins,
-            owner_pin: crate::disk::owner_rule::OwnerPin::new(home.as_ref()),
+            owner_pin,
             journal: Journal::configured(self.journal, home.as_ref().map(Home::dir))?,
             identity,
             trusted: Trusted::new(cluster),

@@ -2,7 +2,7 @@
 
 use crate::{
     client::Client,
-    disk::{pins::Pins, statements::Cache},
+    disk::{owner_rule::OwnerPin, pins::Pins, statements::Cache},
 };
 use quorate_types::Cluster;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use std::sync::Arc;
 pub struct Knowledge {
     pub(super) cluster: Arc<Cluster>,
     pub(super) pins: Pins,
+    pub(super) owner_pin: OwnerPin,
     pub(super) statements: Cache,
 }
 
@@ -25,6 +26,7 @@ impl Client {
         Knowledge {
             cluster: self.cluster(),
             pins: self.0.pins.clone(),
+            owner_pin: self.0.owner_pin.clone(),
             statements: self.0.statements.cached(),
         }
     }
@@ -34,5 +36,6 @@ impl Client {
     #[doc(hidden)]
     pub fn copy_pins(&self) {
         self.0.pins.copy_folders();
+        self.0.owner_pin.copy_file(&self.cluster());
     }
 }

@@ -16,14 +16,15 @@ const FILE: &str = "owner.rule";
 const MAX_FILE: u64 = 256 * 1024;
 
 /// The pinned posting: in the home, and in memory for a client that can write none.
+#[derive(Clone)]
 pub(crate) struct OwnerPin {
     path: Option<PathBuf>,
-    last: Mutex<Option<SignedPosting>>,
+    last: Arc<Mutex<Option<SignedPosting>>>,
 }
 
 impl OwnerPin {
     pub(crate) fn new(home: Option<&Home>) -> Self {
-        Self { path: home.map(|home| home.written_dir().join(FILE)), last: Mutex::default() }
+        Self { path: home.map(|home| home.written_dir().join(FILE)), last: Arc::default() }
     }
 
     /// Returns the later of the two, since other processes write the file too.
@@ -34,6 +35,13 @@ impl OwnerPin {
         let signed = stored.iter().chain(&last);
         let valid = signed.filter_map(|signed| VerifiedPosting::verify(cluster, signed).ok());
         valid.max_by_key(|posting| (posting.posting().issued_at, posting.hash())).map(Arc::new)
+    }
+
+    /// Copies the file's posting into memory, unless that has one.
+    pub(crate) fn copy_file(&self, cluster: &Cluster) {
+        if let Some(pinned) = self.get(cluster) {
+            lock(&self.last).get_or_insert_with(|| pinned.signed().clone());
+        }
     }
 
     pub(crate) fn set(&self, posting: &SignedPosting) {
