@@ -337,6 +337,8 @@ impl Safeguards {
                 format!("key {name} has one node to spare, and none during a renewal"),
                 mend(),
             ),
+            // A member without its share is no spare, and has a finding of its own.
+            _ if !shares::missing(health).is_empty() => {}
             _ => self.present.push(format!("every key has {least} nodes to spare")),
         }
     }

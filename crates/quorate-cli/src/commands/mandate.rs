@@ -85,7 +85,7 @@ pub(crate) struct Give {
     /// Number of nodes needed to use a key (default: the operator's setting)
     #[arg(long)]
     threshold: Option<u16>,
-    /// Number of nodes that may be absent during each creation, and get their shares later
+    /// Number of nodes that may be absent during each creation, and get their shares by a repair or the refresh rule
     #[arg(long, default_value_t = 0, value_name = "K")]
     allow_absent: u16,
     /// Let the holder grant its keys to this group, and to its named members

@@ -151,10 +151,11 @@ impl Difference {
             .then(|| format!("the cluster differs from the file: {}", parts.join(", ")))
     }
 
-    /// Returns what `apply` does not change, or has changed already.
+    /// Returns warnings, and what `apply` does not change or has changed already.
     fn notes(&self) -> Vec<String> {
         let mut lines: Vec<_> =
             self.draft.by_hand.iter().map(|text| format!("BY HAND  {text}")).collect();
+        lines.extend(self.draft.warnings.iter().map(|text| format!("WARNING  {text}")));
         let waiting = &self.state.waiting;
         lines.extend(waiting.iter().take(NAMED).map(|order| format!("WAITING  {}", order.line())));
         lines.extend(
@@ -207,7 +208,7 @@ impl Difference {
         let json = json!({
             "changes": self.rows.iter().map(Row::json).collect::<Value>(), "by_hand": self.draft.by_hand,
             "waiting": waiting.collect::<Value>(), "left_alone": self.draft.left_alone,
-            "drift": self.drift().is_some(),
+            "drift": self.drift().is_some(), "warnings": self.draft.warnings,
         });
         Report::new(lines.join("\n"), json)
     }

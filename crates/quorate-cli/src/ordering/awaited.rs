@@ -112,7 +112,10 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
     let remaining = render::nodes(roster, &left).replace(", ", ",");
     let is_hybrid = create.committee.seating().is_some();
     let without = if !is_hybrid && left.len() >= usize::from(create.committee.least_q()) {
-        format!("; or add --allow-absent {}, and the shares follow on return", away.len())
+        format!(
+            "; or add --allow-absent {}, and a repair or the refresh rule supplies the missing shares",
+            away.len()
+        )
     // Suggest a smaller committee only if the remaining nodes reach the threshold.
     } else if left.len() >= create.committee.threshold().as_usize() {
         format!("; or make the key with the others: --committee {remaining}")

@@ -63,16 +63,14 @@ fn describe_order(
         Action::SetGroup(group) => access::group_order(group),
     };
     if quorate_types::absence::is_allowed(order) {
+        let how = match quorate_types::schedule::refresh_of_new_versions(order) {
+            Some(_) => "by one refresh without a further order",
+            None => "by `share repair`, or by a refresh under the refresh rule",
+        };
+        lines.push(format!("  ABSENT NODES  get their shares later, {how}"));
         lines.push(
-            "  ABSENT NODES  get their shares later, by one refresh without a further order".into(),
+            "                earlier releases cannot use the version after that refresh".into(),
         );
-        lines.push("                earlier releases cannot use the version after that".into());
-        if quorate_types::schedule::refresh_of_new_versions(order).is_none() {
-            lines.push(
-                "                so it needs the refresh rule; otherwise order `share repair`"
-                    .into(),
-            );
-        }
     } else if quorate_types::Terms::stated(&order.action).is_some_and(|terms| {
         terms.is_birth()
             && terms.scheme().is_hybrid()

@@ -32,7 +32,8 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
         Notice::OwnerRule(_) => scene.own_nodes.iter().flat_map(|own| shapes(scene, own)).collect(),
         Notice::RefreshRule(rule) if rule.every > 0 => {
             let who = "every client, gateway and plugin of release 0.1.1 or earlier";
-            let what = "can lose the use of each key that the rule refreshes or repairs";
+            let what = "can lose the use of each key that the rule refreshes or repairs, \
+                        and immediately if its shares are already due or one is missing";
             let remedy = format!("upgrade them first. {}", scene.earlier_clients);
             vec![Consequence::new(who, what, Onset::WithEffect).with_remedy(remedy)]
         }

@@ -121,11 +121,18 @@ impl fmt::Display for EarlierClients {
             return f.write_str("No coordinator reports which clients run such a release");
         };
         if !self.certain.is_empty() {
-            write!(f, "These have called with such a release: {}. ", self.list(&self.certain))?;
+            write!(
+                f,
+                "Clients that have called with such a release: {}. ",
+                self.list(&self.certain)
+            )?;
         }
         if !self.unstated.is_empty() {
             let clients = self.list(&self.unstated);
-            write!(f, "These state no release, like the Python client up to 0.1.2: {clients}. ")?;
+            write!(
+                f,
+                "Clients that may be too old because they state no release, like the Python client up to 0.1.2: {clients}. "
+            )?;
         }
         if !self.has_any() {
             f.write_str("Coordinators have seen no such client. ")?;

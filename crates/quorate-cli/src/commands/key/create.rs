@@ -65,7 +65,7 @@ pub(crate) struct KeyCreate {
     /// Node names or indices, separated by commas (default: all of the roster)
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     pub(crate) committee: Vec<u16>,
-    /// Number of nodes that may be absent during creation, and get their shares later; not for hybrid keys
+    /// Number of nodes that may be absent during creation, and get their shares by a repair or the refresh rule; not for hybrid keys
     #[arg(long, default_value_t = 0, value_name = "K")]
     pub(crate) allow_absent: u16,
     /// Grant the key to this client (repeat; default: ask on a terminal, else all known clients)

@@ -175,6 +175,11 @@ fn born(key: &quorate_client::Key) -> Report {
         committee.threshold(),
         committee.size(),
     );
+    for node in quorate_types::absence::awaited(key.verified().epoch()) {
+        eprintln!(
+            "warning: no share is confirmed at node {node}; without the refresh rule, operators must supply it: quorate share repair {node}"
+        );
+    }
     Report::new(text, version::new_json(key.verified()))
 }
 

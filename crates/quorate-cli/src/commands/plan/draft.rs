@@ -36,6 +36,8 @@ pub(super) struct Draft {
     pub(super) by_hand: Vec<String>,
     /// What the cluster has and the file does not name.
     pub(super) left_alone: Vec<String>,
+    /// What a reader of the file's change must know, and its rows do not show.
+    pub(super) warnings: Vec<&'static str>,
     /// The time for which the papers are valid.
     pub(super) life: Duration,
 }

@@ -19,6 +19,10 @@ impl Drafter<'_> {
             wanted.refresh.as_ref().filter(|(every, _)| *every != has.refresh.unwrap_or(0))
         {
             self.notice(Notice::RefreshRule(refresh::Rule { every: *every }), at)?;
+            self.draft.warnings.push(match every {
+                0 => "earlier clients that the refresh rule has locked out stay so until quorate share refresh --all",
+                _ => "the refresh rule locks out clients of release 0.1.1 or earlier; quorate doctor names those that have lately called",
+            });
         }
         if let Some(is_required) = wanted.is_hybrid.filter(|wanted| *wanted != has.is_hybrid) {
             self.notice(Notice::HybridRule(hybrid::Rule { is_required }), &(0..0))?;
