@@ -280,7 +280,9 @@ impl Visit {
         }
         // A node that has just come back was caught up above, which settles the earlier gap.
         next.lacks = self.bring_reports(answer).await || last.lacks && !back;
-        if !back && (last.is_comparison_due || last.is_recheck_due && self.may_differ().await) {
+        // Any node can cause rechecks, so they count against the budget of catch-ups.
+        let rechecks = last.is_recheck_due && next.has_budget();
+        if !back && (last.is_comparison_due || rechecks && self.may_differ().await) {
             self.compare_orders(&mut next).await;
         }
         self.bring_missed(&mut next).await;

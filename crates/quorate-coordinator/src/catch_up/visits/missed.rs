@@ -78,25 +78,25 @@ impl Visit {
         if !catch_up.orders.inventory.is_large() {
             next.lacks = true;
         } else if !next.lacks && !next.quarantined {
+            let begun = Instant::now();
             let deadline = Deadline::after(timing::QUICK_CATCH_UP_TIMEOUT);
             // What one comparison leaves, the next one brings.
             if catch_up.bring_orders_by(node, summaries.as_ref(), deadline).await {
                 lock(&catch_up.compared).extend(summaries.map(|summaries| (node, summaries)));
             }
+            next.charge(begun);
         }
     }
 
     /// Brings a serving node the orders that it may lack, if its budget allows that.
     pub(super) async fn bring_missed(&self, next: &mut Findings) {
         let begun = Instant::now();
-        let is_free = next.used.is_none_or(|until| until <= begun);
-        if next.lacks && is_free && !next.quarantined {
+        if next.lacks && next.has_budget() && !next.quarantined {
             let delivered = bring(&self.catch_up, self.node, timing::QUICK_CATCH_UP_TIMEOUT).await;
             if delivered != Delivered::Everything {
                 tokio::spawn(bring_all(Arc::clone(&self.catch_up), self.node));
             }
-            // The charge is capped, so that it never delays the catch-up after a restart.
-            next.used = Some(begun + 10 * begun.elapsed().min(timing::CATCH_UP_BURST / 10));
+            next.charge(begun);
             next.lacks = false;
         }
     }
@@ -111,6 +111,18 @@ impl Visit {
         let carried =
             self.catch_up.nodes.pool.carry_inquiry(self.node, &shown.inquiry, deadline).await;
         carried.map_or(shown.lacks, |shown| shown.lacks)
+    }
+}
+
+impl Findings {
+    pub(super) fn has_budget(&self) -> bool {
+        self.used.is_none_or(|until| until <= Instant::now())
+    }
+
+    /// Charges a catch-up of a serving node. The cap keeps it from delaying the one after a restart.
+    fn charge(&mut self, begun: Instant) {
+        let until = begun + 10 * begun.elapsed().min(timing::CATCH_UP_BURST / 10);
+        self.used = self.used.max(Some(until));
     }
 }
 
