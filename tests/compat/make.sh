@@ -2,15 +2,14 @@
 # Packs what a release stores: its own programs lay a cluster out, use every feature that leaves something behind, and
 # stop cleanly. tests/tests/compat.rs opens the result with the programs of today.
 #
-#   tests/compat/make.sh DIR RELEASE     DIR has that release's quorate, quorate-node and quorate-coordinator;
+#   tests/compat/make.sh DIR RELEASE     DIR has that release's programs;
 #                                        the result is tests/compat/RELEASE/cluster.tar.xz
 set -euo pipefail
 umask 077
 bin=$(realpath "$1") out=$(realpath "$(dirname "$0")")/$2
 work=$(mktemp -d) && cd "$work" && mkdir -p c/made && ln -s c/made made
 pids=()
-trap 'kill "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$work"' EXIT
-trap 'tail "$work/log" >&2' ERR
+trap '[ $? = 0 ] || tail "$work/log" >&2; kill "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 
 # Each party has a loopback address of its own, so that the port is free wherever the pack is opened.
 place() { echo "127.41.0.$((10 + $1)):7400"; }
@@ -188,9 +187,42 @@ if q operator-1 --strict cooling-off show >/dev/null 2>&1; then
 fi
 
 # A freeze that has left the board, which nodes keep from 0.1.2 on.
-if [[ $2 = 0.1.* && $2 != 0.1.[01] ]]; then
+if has_renewals || [ "$2" = 0.1.2 ]; then
   frozen=$(q operator-1 --output json freeze key files --reason drill | sed -n 's/.*"order": *"\([0-9a-f]*\)".*/\1/p')
   operator freeze lift "$frozen"
+fi
+
+# A key of RSA-OAEP, a gateway's store with its copy, and what a plan leaves: a reader, a mandate and the refresh rule.
+if "$bin/quorate-gateway" workspace --help >/dev/null 2>&1; then
+  create inbox --suite rsa-oaep-2048 --yes
+  client key show inbox --pem >inbox.pem
+  openssl pkeyutl -encrypt -pubin -inkey inbox.pem -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 \
+    -in made/plain.txt -out made/inbox.rsa
+
+  openssl rand -hex 16 >made/token
+  "$bin/quorate-gateway" transit --home c/client --listen "$(place 9)" --token-file made/token \
+    --store made/store --create-store --kv-key vault --key-manager transit.token=default >>log 2>&1 & pids+=($!); pid_gateway=$!
+  post() {
+    curl -sS --fail --retry 30 --retry-connrefused --retry-delay 1 -H "X-Vault-Token: $(cat made/token)" \
+      -d "$2" "http://$(place 9)/v1/$1" >>log 2>&1
+  }
+  post sys/mounts/secret '{"type": "kv", "options": {"version": "2"}}'
+  post secret/data/db '{"data": {"password": "first"}}'
+  post secret/data/db '{"data": {"password": "second"}}'
+  stop gateway
+  "$bin/quorate-gateway" store copy made/store --to made/copy.store --store-key vault --home c/client >>log 2>&1
+
+  operator client add auditor "$(keygen auditor)"
+  operator plan --export all.toml
+  {
+    grep '^cluster = ' all.toml
+    printf '%s\n' '[rules]' 'refresh_every = "30d"' 'readers = ["auditor"]' '[clients]'
+    grep -E '^(auditor|client) = "[0-9a-f]{64}"' all.toml
+    printf '%s\n' '[mandates."shop/"]' 'client = "client"' 'quota = 9' 'threshold = 2'
+  } >made/cluster.toml
+  operator apply made/cluster.toml --yes
+  client key create shop/one >>log 2>&1
+  encrypt shop/one shop
 fi
 
 # Two orders that follow the same one, and operators' word which of them stays.
