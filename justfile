@@ -6,7 +6,7 @@ _default:
 demo *ARGS:
     cargo run --profile quick --locked -- demo {{ARGS}}
 
-# Run every test of the workspace; arguments go to cargo test.
+# Run the first tier of tests, as the README does; arguments go to cargo test.
 test *ARGS:
     cargo test --workspace --locked {{ARGS}}
 
@@ -22,7 +22,7 @@ gateways *ARGS:
 
 # Simulate reshares in disorder for so many seconds; a broken invariant prints its seed.
 soak SECONDS FIRST="1000":
-    QUORATE_SIM_SECONDS={{SECONDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-ceremony --test sim no_disorder -- --nocapture
+    QUORATE_SIM_SECONDS={{SECONDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-ceremony --test sim no_disorder -- --include-ignored --nocapture
 
 # The same of whole nodes, with their stores, requests and nonces.
 soak-nodes SECONDS FIRST="1000":
@@ -40,10 +40,9 @@ soak-years SECONDS FIRST="1000":
 soak-hostile SEEDS="1000" FIRST="1000":
     QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_hostile_years -- --ignored --nocapture
 
-# Lives of whole clusters beside a reference model (docs/life.md), with their disks in memory.
-soak-life SEEDS="200" FIRST="0":
-    cargo build --release --locked
-    TMPDIR=/dev/shm QUORATE_BIN="$PWD/target/release" QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} QUORATE_LIFE_STEPS=100 cargo test --workspace --locked --test life lives_keep -- --nocapture
+# Run the model-based test on fresh seeds (docs/life.md): `start` in the background, `status`, `stop`, or `run SEEDS`.
+soak-life *ARGS="start":
+    python3 tests/life/soak.py {{ARGS}}
 
 # Check that the simulators find every planted bug; CRATE is all, ceremony or node.
 planted CRATE="all":
@@ -95,3 +94,7 @@ fuzz_ceremony := "RUSTC_BOOTSTRAP=1 cargo fuzz run -s none --no-trace-compares -
 # Do all that CI does, in its order.
 ci:
     .ci/run
+
+# Run the checks that take hours, or only these parts; it resumes after an interruption. `just long status` lists them.
+long *PARTS:
+    .ci/long {{PARTS}}

@@ -65,6 +65,7 @@ fn programs_keep_their_released_commands_and_options() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn folders_import_only_what_their_tables_allow() {
     let (source, mut findings) = (libraries(), Vec::new());
     for table in entries(&root().join("tests/api/folders")) {
@@ -79,6 +80,7 @@ fn folders_import_only_what_their_tables_allow() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn log_filters_follow_modules_to_paths_that_exist() {
     const TABLE: &str = "crates/quorate-host/src/moved_modules.txt";
     let (source, table) = (libraries(), read(&root().join(TABLE)));

@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 import pytest
 
@@ -54,9 +54,13 @@ def run(
     return result
 
 
+def give_up(reason: str) -> NoReturn:
+    """Skips a test that this machine cannot run, or fails it where every test must run."""
+    (pytest.fail if os.environ.get("QUORATE_NO_SKIPS") else pytest.skip)(reason)
+
+
 def program(name: str) -> str:
     """Returns the path of a third-party program, or skips the test if it is not installed."""
-    give_up = pytest.fail if os.environ.get("QUORATE_NO_SKIPS") else pytest.skip
     return shutil.which(name) or give_up(f"{name} is not installed")
 
 

@@ -16,7 +16,7 @@ import requests
 
 from authority import Authority
 from control_plane import CHARTS, NAMESPACE, ControlPlane
-from harness import BIN, PATIENCE, ROOT, Argument, Launcher, eventually, free_port, program, run
+from harness import BIN, PATIENCE, ROOT, Argument, Launcher, eventually, free_port, give_up, program, run
 from identity_provider import IdentityProvider
 from kubelet import Container, Pod, can_mount
 from postgres import PASSWORD, Postgres
@@ -146,7 +146,7 @@ def plane(module_launch: Launcher) -> Iterator[ControlPlane]:
 @pytest.fixture(scope="module")
 def site(plane: ControlPlane) -> Site:
     if not can_mount():
-        pytest.skip("pods need root, and the right to mount")
+        give_up("pods need root, and the right to mount")
     return Site(plane)
 
 

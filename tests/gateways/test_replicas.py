@@ -19,7 +19,19 @@ from botocore.config import Config
 from kmip.core.enums import OpaqueDataType
 from kmip.pie.objects import OpaqueObject
 
-from harness import BIN, PATIENCE, Argument, Cluster, Launcher, Server, eventually, free_port, program, run
+from harness import (
+    BIN,
+    PATIENCE,
+    Argument,
+    Cluster,
+    Launcher,
+    Server,
+    eventually,
+    free_port,
+    give_up,
+    program,
+    run,
+)
 from test_kmip import Kmip
 from test_kms2 import Plugin, messages
 from transit_client import TOKEN, Transit, b64, start_gateway
@@ -215,7 +227,7 @@ def full_disk(launch: Launcher) -> Iterator[tuple[tuple[Argument, ...], Path, Ca
     """Returns a prefix for a command that sees a full disk, that disk, and a function that makes room."""
     unshare = (program("unshare"), "--map-root-user", "--mount")
     if run(*unshare, "true", check=False).returncode != 0:
-        pytest.skip("this machine permits no user namespaces")
+        give_up("this machine permits no user namespaces")
     disk, signal = launch.path / "disk", launch.path / "signal"
     disk.mkdir()
     os.mkfifo(signal)

@@ -15,6 +15,9 @@ from pathlib import Path
 
 import plant
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from tiers.run import read_tiers
+
 ROOT = Path(__file__).resolve().parents[2]
 WORK = ROOT / "target" / "mutants"
 COPY = WORK / "source"
@@ -85,7 +88,10 @@ def build(crates: list[str]) -> list[Test]:
         if (path := message.get("executable")) and (program := message["target"]["name"]) in programs:
             names = re.findall(r"(.*): test", subprocess.check_output([path, "--list"], text=True))
             names = [name for name in names if programs[program] != "crypto" or not SKIPPED.search(name)]
-            tests += [Test(f"{program} {name}", [path, "--exact", name], programs[program]) for name in names]
+            tiers = read_tiers(Path(path))
+            names = [name for name in names if tiers.get(name) in (None, "ci")]
+            exact = [path, "--include-ignored", "--exact"]
+            tests += [Test(f"{program} {name}", [*exact, name], programs[program]) for name in names]
     result.check_returncode()
     return tests
 

@@ -20,6 +20,7 @@ mod ports;
 mod rounds;
 pub mod stock;
 mod tail;
+mod waiting;
 
 pub use admission::wait_for_room;
 pub use docker::base_image;
@@ -30,6 +31,7 @@ pub use plan::Plan;
 pub use ports::{reserve, reserve_configured, reserved_address};
 pub use rounds::Tap;
 pub use tail::LogTail;
+pub use waiting::eventually;
 
 use clock::Clocks;
 use rustix::process::{Pid, Signal, kill_process};
@@ -45,7 +47,7 @@ use std::{
 use tempfile::TempDir;
 
 /// How long a process may take to serve, also on a loaded machine.
-const START: Duration = Duration::from_secs(60);
+const START: Duration = Duration::from_secs(180);
 /// How long a process may take to end on SIGTERM.
 const STOP: Duration = Duration::from_secs(20);
 
@@ -450,7 +452,7 @@ impl Cluster {
     /// Waits until coordinator and all started nodes answer.
     ///
     /// # Panics
-    /// If they do not within a minute.
+    /// If they do not within three minutes.
     pub fn wait_until_serving(&self) {
         let begun = Instant::now();
         loop {

@@ -3,9 +3,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, eventually, ok};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const PLAINTEXT: &[u8] = b"salaries";
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -18,16 +18,8 @@ fn destroyed(cluster: &Cluster) -> Vec<bool> {
     nodes.iter().map(|node| node["destroyed_at"].is_u64()).collect()
 }
 
-fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        // A node whose peers have not agreed asks them again after 40 seconds.
-        assert!(begun.elapsed() < Duration::from_secs(120), "{what}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
-}
-
 #[test]
+#[ignore = "ci"]
 fn key_outlives_cancelled_deletion_that_two_nodes_missed() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("payroll");
@@ -50,6 +42,7 @@ fn key_outlives_cancelled_deletion_that_two_nodes_missed() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn deletion_reaches_node_that_was_away_for_weeks() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("payroll");
@@ -58,7 +51,7 @@ fn deletion_reaches_node_that_was_away_for_weeks() {
     cluster.pass(40 * DAY);
     cluster.start_node(3);
     cluster.wait_until_serving();
-    wait_for("the third hears of it", || {
+    eventually("the third hears of it", || {
         let shown = ok(&cluster.operator(&["--output", "json", "key", "show", "payroll"]));
         let shown: Value = serde_json::from_str(&shown).unwrap();
         shown["state"]["nodes"][2]["revision"] == 1
@@ -67,5 +60,5 @@ fn deletion_reaches_node_that_was_away_for_weeks() {
     std::thread::sleep(Duration::from_secs(3));
     assert_eq!(destroyed(&cluster), [false; 3], "its consent is needed, and it has a week");
     cluster.pass(8 * DAY);
-    wait_for("all have destroyed it", || destroyed(&cluster) == [true; 3]);
+    eventually("all have destroyed it", || destroyed(&cluster) == [true; 3]);
 }

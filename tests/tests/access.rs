@@ -33,6 +33,7 @@ fn refused(out: &Output) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_ended_grants_closed_opens_again() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     for (name, purpose) in [("files", "decrypt"), ("release", "sign"), ("ids", "derive")] {
@@ -80,6 +81,7 @@ fn what_ended_grants_closed_opens_again() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn new_identity_decrypts_data_of_a_lost_one() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -135,6 +137,7 @@ fn machines_come_and_go_under_one_order() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_machine_renews_its_word_by_itself() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("demo");

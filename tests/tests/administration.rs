@@ -22,6 +22,7 @@ const SECRET: &[u8] = b"who owns my key?";
 const MONTH: u32 = 30 * 86_400;
 
 #[test]
+#[ignore = "ci"]
 fn sdk_alone_administers_a_cluster() {
     let cluster = Cluster::of(5).threshold(3).operators(3).start();
     tokio::runtime::Runtime::new().unwrap().block_on(async {

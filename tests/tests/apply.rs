@@ -69,6 +69,7 @@ fn all_are_served_by_five(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn killed_apply_resumes_with_the_remaining_keys() {
     let (mut cluster, sealed) = with_a_replaced_node();
     let status = ok(&cluster.operator(&["share", "status", "key-07"]));
@@ -93,6 +94,7 @@ fn killed_apply_resumes_with_the_remaining_keys() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn apply_resumes_after_its_coordinator_is_killed() {
     let (mut cluster, sealed) = with_a_replaced_node();
     let mut log = cluster.tail("coordinator");
@@ -112,6 +114,7 @@ fn apply_resumes_after_its_coordinator_is_killed() {
 
 /// The node that is removed is down, and so is one that stays.
 #[test]
+#[ignore = "ci"]
 fn apply_names_absent_member_and_repair_restores_it() {
     let mut cluster = Cluster::of(6).threshold(3).start();
     for key in ["one", "two"] {

@@ -37,6 +37,7 @@ fn approve(cluster: &Cluster, home: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn approvers_allow_each_use_once() {
     let cluster = Cluster::of(3).threshold(2).start();
     let (dir, roster) = (cluster.home("bob"), cluster.home("operator-1").join("roster.json"));

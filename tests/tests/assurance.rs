@@ -92,6 +92,21 @@ fn nothing_cites_an_unpublished_numbered_list() {
 }
 
 #[test]
+fn every_ignored_test_names_a_tier() {
+    let mut homeless = Vec::new();
+    for source in files(&[".rs"]) {
+        for (number, line) in (1..).zip(read(&source).lines()) {
+            let Some(reason) = line.trim_start().strip_prefix("#[ignore") else { continue };
+            let tier = reason.split(['"', ':']).nth(1);
+            if !matches!(tier, Some("ci" | "long" | "tool")) {
+                homeless.push(format!("{}:{number}: {line}", shown(&source)));
+            }
+        }
+    }
+    assert!(homeless.is_empty(), "see \"Test tiers\" in CONTRIBUTING.md:\n{}", homeless.join("\n"));
+}
+
+#[test]
 fn checker_finds_wrong_names_and_dead_links() {
     let here = "tests/tests/assurance.rs";
     assert!(find_test(here, "checker_finds_wrong_names_and_dead_links").is_ok());

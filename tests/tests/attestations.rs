@@ -26,6 +26,7 @@ fn assert_has(text: &str, expected: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn damaged_disks_are_found_while_nodes_serve() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");
@@ -58,6 +59,7 @@ fn damaged_disks_are_found_while_nodes_serve() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn schedules_repair_rotten_disks_and_missing_shares() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");
@@ -111,6 +113,7 @@ fn wait_for_metric(address: SocketAddr, sample: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn canaries_and_legal_processes_reach_the_auditor() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -3,11 +3,11 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use quorate_types::{CiphertextHeader, Format, Reader};
 use std::{
     process::{Command, Output},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 const PLAINTEXT: &[u8] = b"salaries";
@@ -35,15 +35,6 @@ fn keygen(cluster: &Cluster, role: &str, name: &str) -> String {
 
 fn decrypts(cluster: &Cluster, client: &str, sealed: &[u8]) -> bool {
     cluster.quorate(client, &["decrypt"], sealed).stdout == PLAINTEXT
-}
-
-#[track_caller]
-fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < Duration::from_secs(90), "never: {what}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
 }
 
 /// Waits until the operator of this home sees so many nodes serve.
@@ -77,6 +68,7 @@ fn remove_operator_behind(cluster: &mut Cluster, away: &[u16]) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn removed_operators_grant_is_never_built_on() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -116,6 +108,7 @@ fn removed_operators_grant_is_never_built_on() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn nobody_encrypts_to_a_removed_operators_version() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -201,6 +194,29 @@ fn withdrawal_at_one_node_fails_and_still_spreads() {
 }
 
 #[test]
+#[ignore = "ci"]
+fn revocation_that_a_catch_up_missed_still_spreads() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    let sealed = cluster.encrypt("k", PLAINTEXT);
+    let file = path(&cluster, "revoke.order");
+    ok(&run(&cluster, "operator-1", &format!("client revoke client --yes --order-out {file}")));
+    cluster.kill(1);
+    cluster.start_node(1);
+    serving(&cluster, "operator-1", 5);
+    // To its peers, a node that gets an order after their catch-ups is like one that was too slow for them.
+    std::thread::sleep(Duration::from_secs(8));
+    assert!(decrypts(&cluster, "client", &sealed));
+    run(&cluster, "operator-1", &format!("--node 1 order submit {file}"));
+    eventually("the revocation is confirmed", || {
+        let direct = cluster.client(&["--direct", "decrypt"], &sealed);
+        let listed = run(&cluster, "operator-1", "client list");
+        direct.status.code() == Some(3) && !stderr(&listed).contains("too few nodes confirm")
+    });
+}
+
+#[test]
+#[ignore = "ci"]
 fn fork_at_one_node_is_shown_and_ended_by_the_next_order() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -231,6 +247,7 @@ fn fork_at_one_node_is_shown_and_ended_by_the_next_order() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn nodes_that_missed_a_withdrawal_write_no_seal() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -246,6 +263,7 @@ fn nodes_that_missed_a_withdrawal_write_no_seal() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn former_members_of_a_moved_key_write_no_seal() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     keygen(&cluster, "operator", "new");
@@ -260,6 +278,7 @@ fn former_members_of_a_moved_key_write_no_seal() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn only_operators_who_are_asked_void_a_revocation() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -296,6 +315,7 @@ fn only_operators_who_are_asked_void_a_revocation() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn sealed_withdrawal_outlasts_an_order_at_few_nodes() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -331,6 +351,7 @@ fn sealed_withdrawal_outlasts_an_order_at_few_nodes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn former_operators_deletion_waits_for_todays() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     keygen(&cluster, "operator", "new");
@@ -353,6 +374,7 @@ fn former_operators_deletion_waits_for_todays() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn signers_of_a_rotation_see_who_gets_the_version() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("k");
@@ -370,6 +392,7 @@ fn signers_of_a_rotation_see_who_gets_the_version() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn cancellation_needs_four_of_five_nodes() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -397,6 +420,7 @@ fn cancellation_needs_four_of_five_nodes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn postponement_needs_as_many_nodes_as_a_cancellation() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -410,6 +434,7 @@ fn postponement_needs_as_many_nodes_as_a_cancellation() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn postponed_deletion_stays_proven_after_its_date() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("k");
@@ -423,6 +448,7 @@ fn postponed_deletion_stays_proven_after_its_date() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn reports_show_access_through_groups() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -445,6 +471,7 @@ fn reports_show_access_through_groups() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn three_operators_approve_side_by_side_and_seal() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let propose = |by: &str, line: &str, file: &str| {

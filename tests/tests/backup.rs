@@ -2,8 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::holders::wait_for;
-use quorate_tests::{Cluster, binary, json, ok, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
 use serde_json::Value;
 use std::{
     fs,
@@ -92,6 +91,7 @@ fn fails(output: &Output, code: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn generations_are_started_checked_and_destroyed() {
     let (cluster, desk) = (Cluster::of(5).threshold(3).start(), Desk::new());
     cluster.key("payroll");
@@ -217,13 +217,14 @@ fn orders_need_signers_and_every_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn destroyed_key_is_in_no_later_generation() {
     let (cluster, desk) = (Cluster::of(3).threshold(2).start(), Desk::new());
     ok(&cluster.operator(&["key", "create", "gone", "--quick-deletion"]));
     ok(&start(&cluster, &desk.seeds(1), &[]));
     ok(&cluster.operator(&["key", "schedule-deletion", "gone", "--after", "1s", "--yes"]));
     let show = || ok(&cluster.operator(&["key", "show", "gone"]));
-    wait_for("three receipts", || show().matches("signed receipt").count() == 3);
+    eventually("three receipts", || show().matches("signed receipt").count() == 3);
     ok(&start(&cluster, &desk.seeds(2), &["--no-wait"]));
     let shown = show();
     assert!(shown.contains("recoverable by 2 custodians of generation 1"), "{shown}");

@@ -7,12 +7,14 @@ use crate::{
     recovery::{RESCUE_ALONE, Reader},
 };
 use quorate_crypto::frost;
-use quorate_tests::{Cluster, binary, stderr};
+use quorate_tests::{Cluster, binary, eventually, reserved_address, stderr};
 use serde_json::Value;
 use std::{
     fs,
-    process::{Command, Output},
-    time::{Duration, Instant},
+    io::{Read, Write},
+    net::TcpStream,
+    process::{Child, Command, Output, Stdio},
+    time::Duration,
 };
 
 const RELEASE: &str = "0.1.0";
@@ -24,10 +26,12 @@ const WITH_EVIDENCE: &str = "58ccc4c";
 const WITH_SEALS: &str = "380958e";
 /// The first release with RSA keys, hybrid keys and destroyed versions.
 const WITH_LAYERS: &str = "2749939";
-/// The first release whose nodes keep vetoes, and the postings that have left the board.
+/// An early build of 0.1.2, the first whose nodes keep vetoes, and the postings that have left the board.
 const WITH_FEED: &str = "0.1.2";
 /// The first release with renewals, halts of dealings, and the owner's rule.
 const WITH_RENEWALS: &str = "97c53de";
+/// The release 0.1.2, with plans, keys of RSA-OAEP and gateways' stores.
+const WITH_PLANS: &str = "0aeb894";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -222,11 +226,17 @@ fn stored_things_open_a_day_later() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn stored_things_open_after_400_days() {
     let cluster = Cluster::of(4).open_pack(RELEASE, 400 * DAY);
     all_is_there(&cluster);
     is_refused(&cluster, "brief", "the grant has expired");
-    is_refused(&cluster, "leaving", "was deleted");
+    // Each node asks its peers before it destroys a key, and refuses every use meanwhile.
+    eventually("the key is deleted", || {
+        let out = decrypt(&cluster, "leaving");
+        assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
+        stderr(&out).contains("was deleted")
+    });
     let late = cluster.operator(&["order", "submit", &path(&cluster, "later.order")]);
     assert!(
         !late.status.success() && stderr(&late).contains("it has expired"),
@@ -234,13 +244,11 @@ fn stored_things_open_after_400_days() {
         stderr(&late)
     );
     // Standing orders go on: a version is due, and is born.
-    let begun = Instant::now();
     // Further versions follow every few seconds, so a slow machine may never see the second as newest.
     let show = ["--output", "json", "key", "show", "clockwork"];
-    while quorate_tests::json(&cluster.client(&show, b""))["version"].as_u64().unwrap() < 2 {
-        assert!(begun.elapsed() < Duration::from_secs(120), "no version is born by itself");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    eventually("a version is born by itself", || {
+        quorate_tests::json(&cluster.client(&show, b""))["version"].as_u64().unwrap() >= 2
+    });
     opens(&cluster, "clockwork");
     keys_live_on(&cluster);
 }
@@ -351,6 +359,57 @@ fn stored_renewals_halts_and_owners_hold() {
 }
 
 #[test]
+fn stored_plans_and_gateway_stores_hold() {
+    let cluster = Cluster::of(4).open_pack(WITH_PLANS, DAY / 2);
+    all_is_there(&cluster);
+    opens(&cluster, "shop");
+    let rsa = cluster.client(&["decrypt", "--key", "inbox", &path(&cluster, "inbox.rsa")], b"");
+    assert!(ok(rsa) == made(&cluster, "plain.txt"));
+    // The reader finds the rules and the mandate as the file states them.
+    ok(cluster.quorate("auditor", &["plan", "--check", &path(&cluster, "cluster.toml")], b""));
+
+    let restore = ["store", "copy", "copy.store", "--to", "restored/"];
+    ok(gateway(&cluster, &restore).output().unwrap());
+    for store in ["store", "restored"] {
+        secret_has_both_versions(&cluster, store);
+    }
+}
+
+fn gateway(cluster: &Cluster, args: &[&str]) -> Command {
+    let mut command = cluster.command("client", binary("quorate-gateway").to_str().unwrap());
+    command.args(args).arg("--home").arg(cluster.home("client")).current_dir(cluster.home("made"));
+    command
+}
+
+/// A process that ends with its test.
+struct Server(Child);
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn secret_has_both_versions(cluster: &Cluster, store: &str) {
+    let address = reserved_address().to_string();
+    let mut transit = gateway(cluster, &["transit", "--listen", &address, "--store", store]);
+    transit.args(["--token-file", "token", "--kv-key", "vault"]).stderr(Stdio::null());
+    let _server = Server(transit.spawn().unwrap());
+    eventually("the gateway listens", || TcpStream::connect(&address).is_ok());
+    let token = String::from_utf8(made(cluster, "token")).unwrap();
+    for (version, value) in [(1, "first"), (2, "second")] {
+        let (mut stream, mut response) = (TcpStream::connect(&address).unwrap(), String::new());
+        let request = format!("GET /v1/secret/data/db?version={version} HTTP/1.0");
+        write!(stream, "{request}\r\nHost: {address}\r\nX-Vault-Token: {}\r\n\r\n", token.trim())
+            .unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        assert_has(&response, &format!(r#""password":"{value}""#));
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn stored_things_outlive_the_first_seal() {
     for release in [RELEASE, WITH_EVIDENCE] {
         let cluster = Cluster::of(4).open_pack(release, 20 * DAY);
@@ -372,6 +431,7 @@ fn stored_things_outlive_the_first_seal() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn stored_shares_are_rescued() {
     for release in [RELEASE, WITH_SEALS] {
         let mut cluster = Cluster::of(4).open_pack(release, DAY);
@@ -386,6 +446,7 @@ fn stored_shares_are_rescued() {
 
 /// Needs the earlier release's programs, in the folder that `QUORATE_OLD_BINARIES` names.
 #[test]
+#[ignore = "long"]
 fn clients_of_both_releases_outlive_an_upgrade() {
     let Some(old) = std::env::var_os("QUORATE_OLD_BINARIES") else {
         return eprintln!("skipped: QUORATE_OLD_BINARIES names no folder with an earlier release");

@@ -121,6 +121,7 @@ impl Drop for Compose {
 }
 
 #[test]
+#[ignore = "long"]
 fn three_of_five_containers_decrypt_a_file() {
     let Some(command) = compose_command() else {
         println!("skipped: no Docker engine with Compose answers here");

@@ -12,6 +12,7 @@ use std::{
 };
 
 #[test]
+#[ignore = "ci"]
 fn console_guards_its_data_and_admits_staleness() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("payroll");

@@ -4,12 +4,12 @@
 
 mod meanwhile;
 
-use quorate_tests::{Cluster, binary, json, ok, reserved_address, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, ok, reserved_address, stderr};
 use serde_json::Value;
 use std::{
     io::{BufRead, BufReader},
     process::{Command, Output},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Proposes an order as the first operator, and approves it as the second.
@@ -39,21 +39,14 @@ fn listed(cluster: &Cluster) -> Vec<Value> {
     list["orders"].as_array().unwrap().clone()
 }
 
-fn until(what: &str, is_done: impl Fn() -> bool) {
-    let end = Instant::now() + Duration::from_secs(180);
-    while !is_done() {
-        assert!(Instant::now() < end, "never: {what}");
-        std::thread::sleep(Duration::from_millis(500));
-    }
-}
-
 fn until_stage(cluster: &Cluster, order: &str, stage: &str) {
     let is_at =
         |o: &Value| o["nodes"].as_array().unwrap().iter().all(|node| node["stage"] == stage);
-    until(stage, || listed(cluster).iter().any(|o| o["order"] == order && is_at(o)));
+    eventually(stage, || listed(cluster).iter().any(|o| o["order"] == order && is_at(o)));
 }
 
 #[test]
+#[ignore = "ci"]
 fn orders_wait_and_one_operator_vetoes() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     for key in ["demo", "vault"] {
@@ -105,7 +98,9 @@ fn orders_wait_and_one_operator_vetoes() {
     let id = &proposed.rsplit_once("quorate order approve ").unwrap().1[..16];
     let approved = cluster.quorate("operator-2", &["order", "approve", id, "--yes"], b"");
     let grant = announced(&cluster, &approved);
-    until("the gain is shown", || ok(&cluster.operator(&["order", "waiting"])).contains("GAINS"));
+    eventually("the gain is shown", || {
+        ok(&cluster.operator(&["order", "waiting"])).contains("GAINS")
+    });
     // There is nothing to withdraw yet, so the command names the order that will give it.
     let told = stderr(&cluster.operator(&["key", "ungrant", "vault", "--client", "client"]));
     assert!(told.contains(&format!("quorate order veto {}", &grant[..8])), "{told}");
@@ -145,6 +140,7 @@ fn orders_wait_and_one_operator_vetoes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn roster_is_resumed_and_reaches_a_returning_node() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(&cluster, &["key", "create", "demo", "--client", "client"]));
@@ -160,7 +156,7 @@ fn roster_is_resumed_and_reaches_a_returning_node() {
     let resumed = ok(&cluster.operator(&["order", "resume", &roster]));
     assert!(resumed.contains("roster version 2"), "{resumed}");
     cluster.start_node(3);
-    until("node 3 follows", || {
+    eventually("node 3 follows", || {
         std::fs::read_to_string(cluster.log("node-3")).unwrap().contains("adopted a newer roster")
     });
 }
@@ -168,7 +164,7 @@ fn roster_is_resumed_and_reaches_a_returning_node() {
 /// Gives an order that waits, and submits it when it is due. A node may be away.
 fn resume(cluster: &Cluster, args: &[&str]) {
     let hash = announced(cluster, &order(cluster, args));
-    until("it is resumed", || cluster.operator(&["order", "resume", &hash]).status.success());
+    eventually("it is resumed", || cluster.operator(&["order", "resume", &hash]).status.success());
 }
 
 fn add_node(cluster: &Cluster, index: u16, land: &str) {
@@ -182,6 +178,7 @@ fn add_node(cluster: &Cluster, index: u16, land: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rules_and_vetoes_reach_nodes_added_months_later() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();
     let keys = ["frozen", "approved", "narrowed", "free"];
@@ -214,7 +211,7 @@ fn rules_and_vetoes_reach_nodes_added_months_later() {
     // A node whose clock is ahead takes a lone freeze for expired, and the status names it.
     cluster.shift_clock("node-3", 4 * 86_400_000);
     ok(&carol(&cluster, &["freeze", "key", "free", "--reason", "for a day"]));
-    until("the status shows the gap", || {
+    eventually("the status shows the gap", || {
         let status = cluster.operator(&["cluster", "status"]).stdout;
         String::from_utf8_lossy(&status).contains("key free is frozen, but not at node 3")
     });
@@ -236,20 +233,20 @@ fn rules_and_vetoes_reach_nodes_added_months_later() {
         announced(&cluster, &order(&cluster, &to));
     }
     for index in [4, 5] {
-        until("the shares have moved", || {
+        eventually("the shares have moved", || {
             let status = cluster.operator(&["--output", "json", "cluster", "status"]);
             let status: Value = serde_json::from_slice(&status.stdout).unwrap();
             status["nodes"][index - 1]["keys"] == keys.len()
         });
     }
     let is_settled = |order: &Value| order["stage"] != "waits" && order["stage"] != "due";
-    until("nothing waits at the new nodes", || listed(&cluster).iter().all(is_settled));
+    eventually("nothing waits at the new nodes", || listed(&cluster).iter().all(is_settled));
 
     [1, 2].into_iter().for_each(|index| cluster.kill(index));
     for ((key, context, refusal), sealed) in uses.into_iter().zip(&sealed) {
         let decrypt = || cluster.client(&["decrypt", "--context", context], sealed);
         let Some(why) = refusal else {
-            until("an ended rule binds no new node", || decrypt().stdout == b"secret");
+            eventually("an ended rule binds no new node", || decrypt().stdout == b"secret");
             continue;
         };
         let output = decrypt();

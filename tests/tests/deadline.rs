@@ -11,6 +11,7 @@ const HEALED: Duration = Duration::from_secs(15);
 
 /// Everybody who asks is refused, before the deadline, by name, and without a result.
 #[test]
+#[ignore = "ci"]
 fn lost_quorum_is_reported_in_time_and_recovers() {
     let Some(network) = Network::of(5) else { return };
     let cluster = Cluster::of(5).threshold(3).start_in(network);

@@ -8,6 +8,7 @@ use std::{fs, process::Command};
 const CHECKS: usize = 16;
 
 #[test]
+#[ignore = "ci"]
 fn the_demonstration_holds_and_fits_a_page() {
     wait_for_room();
     let dir = tempfile::tempdir().unwrap();
@@ -45,6 +46,7 @@ fn the_demonstration_holds_and_fits_a_page() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn unreadable_file_ends_the_demo_with_a_reason() {
     let out = Command::new(binary("quorate"))
         .args(["demo", "--file", "/nowhere/at/all"])
@@ -57,6 +59,7 @@ fn unreadable_file_ends_the_demo_with_a_reason() {
 
 /// With nowhere to write, nothing is claimed: the stores cannot be made.
 #[test]
+#[ignore = "ci"]
 fn demo_without_disk_space_claims_no_success() {
     let out = Command::new(binary("quorate"))
         .arg("demo")

@@ -30,6 +30,7 @@ pub(crate) struct Step {
 }
 
 #[test]
+#[ignore = "ci"]
 fn page_founds_a_working_cluster() {
     let others = ["alice", "bob", "carol", "shop", "payroll", "files"];
     let Some(mut reader) = Reader::new(&others) else { return };
@@ -40,6 +41,7 @@ fn page_founds_a_working_cluster() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn founding_takes_fifteen_commands() {
     let steps = sections(&page("deployment"), &[WITH_FILES]);
     let founding = steps.iter().take_while(|step| !step.command.contains("key create"));

@@ -58,6 +58,7 @@ fn derived_secret_survives_node_loss_and_refresh() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn secret_is_written_in_the_requested_encoding() {
     let cluster = Cluster::of(3).threshold(2).start();
     key_that_derives(&cluster);
@@ -87,6 +88,7 @@ fn secret_is_written_in_the_requested_encoding() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn derivation_needs_the_purpose_and_a_grant() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

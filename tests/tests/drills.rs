@@ -17,6 +17,7 @@ use std::{
 const PURPOSES: [&str; 4] = ["decrypt", "derive", "sign", "wrap"];
 
 #[test]
+#[ignore = "ci"]
 fn drills_find_the_threshold_and_disturb_nothing() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     for purpose in PURPOSES {

@@ -55,6 +55,7 @@ pub(crate) fn patient_client(cluster: &Cluster) -> Client {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn other_programs_verify_both_curves() {
     if !is_installed("openssl") {
         return;

@@ -75,6 +75,7 @@ fn import(cluster: &Cluster, name: &str, key: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn signatures_and_keys_of_other_tools_work() {
     let cluster = Cluster::of(3).threshold(2).start();
     let long = long_message();

@@ -37,6 +37,7 @@ fn clients(cluster: &Cluster, nodes: &[String]) -> Vec<Vec<String>> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn forked_chain_continues_after_operators_choose() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let shown = done(&cluster, &["--output", "json", "cluster", "show"]);

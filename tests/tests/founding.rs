@@ -33,6 +33,7 @@ const MANDATE: &str = "[mandates.\"shop/\"]\nclient = \"shop\"\nquota = 10\n";
 const FINDINGS: i32 = 6;
 
 #[test]
+#[ignore = "ci"]
 fn pages_found_renew_and_recover_a_cluster() {
     let Some(mut reader) = found_with_data() else { return };
     reader.must("alice", &format!("printf '{MANDATE}' >>cluster.toml"));
@@ -71,6 +72,7 @@ fn pages_found_renew_and_recover_a_cluster() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn new_coordinator_relays_a_restore() {
     let Some(mut reader) = found_with_data() else { return };
     fetch_backup(&reader);

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::{
-    holders::{assert_has, ends, wait_for},
+    holders::{assert_has, ends},
     recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, desk, wipe_servers},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -12,7 +12,7 @@ use quorate_crypto::{
     hash::Label,
     ssh::{strings, take_string},
 };
-use quorate_tests::{Cluster, binary, ok, repository};
+use quorate_tests::{Cluster, binary, eventually, ok, repository};
 use quorate_types::{
     SignedOrder,
     armor::{self, Title},
@@ -35,6 +35,7 @@ const BOB: &str = "operator-2";
 const CAROL: &str = "operator-3";
 
 #[test]
+#[ignore = "ci"]
 fn operators_order_and_recover_with_ssh_keys() {
     if Command::new("ssh-keygen").arg("-V").output().is_err() {
         return println!("SKIPPED: OpenSSH is not installed, so nothing was tested with it");
@@ -91,6 +92,7 @@ fn operators_order_and_recover_with_ssh_keys() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn documented_tpm_key_outlasts_power_cuts() {
     if ["swtpm", "tpm2_unseal"].iter().any(|name| Command::new(name).arg("-v").output().is_err()) {
         return println!("SKIPPED: swtpm or tpm2-tools is not installed, so no TPM was tested");
@@ -139,7 +141,7 @@ impl Tpm {
         }
         let process = swtpm.stderr(Stdio::null()).spawn().unwrap();
         let tpm = Self { dir: dir.to_owned(), process };
-        wait_for("swtpm", || tpm.run("tpm2_getrandom --hex 1").status.success());
+        eventually("swtpm", || tpm.run("tpm2_getrandom --hex 1").status.success());
         tpm
     }
 
@@ -181,7 +183,7 @@ impl Desk {
         let mut agent = Command::new("ssh-agent");
         let agent = agent.args(["-D", "-a"]).arg(&real).stdout(Stdio::null()).spawn().unwrap();
         let desk = Self { dir, agent, socket, is_touched: Arc::new(true.into()) };
-        wait_for("the agent", || UnixStream::connect(&real).is_ok());
+        eventually("the agent", || UnixStream::connect(&real).is_ok());
         let run = |program: &str, args: &[&str]| {
             let mut command = Command::new(program);
             ok(&command

@@ -1,12 +1,12 @@
 //! Guards and reports count the nodes that hold a share and can serve it now.
 
-use quorate_tests::{Cluster, json, ok, reserved_address, stderr};
+use quorate_tests::{Cluster, eventually, json, ok, reserved_address, stderr};
 use std::{
     fs,
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
     process::{Command, Output},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 const PLAINTEXT: &[u8] = b"who owns my key?";
@@ -15,6 +15,7 @@ const NO_QUORUM: i32 = 4;
 const ATTENTION: i32 = 6;
 
 #[test]
+#[ignore = "ci"]
 fn needed_holder_cannot_leave_by_mistake() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -47,6 +48,7 @@ fn needed_holder_cannot_leave_by_mistake() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn quarantined_nodes_count_in_no_report() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -69,7 +71,7 @@ fn quarantined_nodes_count_in_no_report() {
     cluster.start_node(1);
     cluster.start_node(2);
     cluster.start_coordinator();
-    wait_for("two alarms", || {
+    eventually("two alarms", || {
         let status = operator(&cluster, "cluster status").stdout;
         String::from_utf8_lossy(&status).matches("is in quarantine for good").count() == 2
     });
@@ -91,10 +93,11 @@ fn quarantined_nodes_count_in_no_report() {
     let drill = json(&operator(&cluster, "--output json drill lose node-1"));
     assert_eq!((&drill["out_of_reach"], &drill["keys"][0]["left"]), (&1.into(), &[3].into()));
     assert_has(&ends(&operator(&cluster, "cluster remove 1"), USAGE), "node-2 is in quarantine");
-    wait_for("the metric", || metric(address, "coordinator_keys_out_of_reach") == Some(1));
+    eventually("the metric", || metric(address, "coordinator_keys_out_of_reach") == Some(1));
 }
 
 #[test]
+#[ignore = "ci"]
 fn restored_backup_names_the_pin() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -120,6 +123,7 @@ fn restored_backup_names_the_pin() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn oldest_share_of_any_version_is_reported() {
     const DAY: u64 = 86_400;
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
@@ -140,7 +144,7 @@ fn oldest_share_of_any_version_is_reported() {
     cluster.start_node(1);
     cluster.wait_until_serving();
     let age = || metric(address, "node_oldest_share_age_seconds");
-    wait_for("the metric", || age().is_some_and(|seconds| seconds / DAY == 401));
+    eventually("the metric", || age().is_some_and(|seconds| seconds / DAY == 401));
 
     ok(&operator(&cluster, "share refresh --all"));
     let status = json(&operator(&cluster, "--output json cluster status"));
@@ -192,13 +196,4 @@ pub(crate) fn metric(address: SocketAddr, name: &str) -> Option<u64> {
     let mut text = String::new();
     stream.read_to_string(&mut text).ok()?;
     text.lines().find_map(|line| line.strip_prefix(&format!("quorate_{name} "))?.parse().ok())
-}
-
-#[track_caller]
-pub(crate) fn wait_for(event: &str, has_happened: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !has_happened() {
-        assert!(Instant::now() < deadline, "still waiting for {event}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
 }

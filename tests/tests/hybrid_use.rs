@@ -155,6 +155,7 @@ async fn a_liar_is_named_and_spoils_no_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn changed_capsules_fail_alone_and_large_batches_pass() {
     let cluster = with_keys(Cluster::of(5).threshold(3).start());
     let client = crate::ecdsa::patient_client(&cluster);
@@ -238,6 +239,7 @@ async fn behind_the_curve(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn no_answer_of_a_hybrid_key_is_under_the_curve_alone() {
     let cluster = with_keys(Cluster::of(3).threshold(2).start());
     run(&cluster, "operator key create plain --purpose wrap --client client");

@@ -33,6 +33,7 @@ enum Kek {
 }
 
 #[test]
+#[ignore = "ci"]
 fn disk_image_after_refresh_reveals_no_old_share() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     add_a_node_with_a_passphrase(&mut cluster);
@@ -77,6 +78,7 @@ fn disk_image_after_refresh_reveals_no_old_share() {
 /// The same adversary, and a key that was deleted: no share of it opens, though the records of the
 /// node's database are there still.
 #[test]
+#[ignore = "ci"]
 fn disk_image_after_deletion_reveals_no_share() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     ok(&cluster.operator(&["key", "create", KEY, "--threshold", "2", "--quick-deletion"]));

@@ -29,6 +29,7 @@ const INSTALL_USE_PURGE: &str = r#"
 "#;
 
 #[test]
+#[ignore = "long"]
 fn debian_packages_work_and_purging_keeps_shares() {
     let has_dpkg = Command::new("dpkg-deb").arg("--version").output().is_ok();
     let Some(image) = has_dpkg.then(|| base_image(&["runtime"])).flatten() else {

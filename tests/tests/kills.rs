@@ -84,6 +84,7 @@ fn is_settled(cluster: &Cluster, key: &str, when: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn refresh_survives_node_killed_at_each_step() {
     let (mut cluster, sealed) = cluster();
     for (step, victim) in STEPS.into_iter().zip([1, 2, 3, 4, 5, 1]) {
@@ -101,6 +102,7 @@ fn refresh_survives_node_killed_at_each_step() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn refresh_survives_coordinator_killed_at_each_step() {
     let (mut cluster, sealed) = cluster();
     let mut cut_short = 0;
@@ -125,6 +127,7 @@ fn refresh_survives_coordinator_killed_at_each_step() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn refresh_survives_command_killed_at_each_step() {
     let (cluster, sealed) = cluster();
     let file = cluster.home("order");
@@ -154,6 +157,7 @@ fn refresh_survives_command_killed_at_each_step() {
 
 /// The power goes everywhere.
 #[test]
+#[ignore = "ci"]
 fn refresh_survives_all_nodes_killed_at_each_step() {
     let (mut cluster, sealed) = cluster();
     for step in STEPS {
@@ -246,6 +250,7 @@ fn order_file(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn creation_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times| {
         let key = format!("born-{times}");
@@ -256,6 +261,7 @@ fn creation_survives_any_kill_at_each_step() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rotation_survives_any_kill_at_each_step() {
     let order =
         |cluster: &Cluster, _| ("demo".to_owned(), written(cluster, &["key", "rotate", "demo"]));
@@ -263,6 +269,7 @@ fn rotation_survives_any_kill_at_each_step() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn import_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times: usize| {
         let key = format!("had-{times}");
@@ -283,6 +290,7 @@ fn import_survives_any_kill_at_each_step() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn reshare_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times: usize| {
         let to = if times.is_multiple_of(2) { "3,4,5,6,7" } else { "1,2,3,4,5" };

@@ -4,13 +4,10 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, eventually, ok};
 use quorate_types::{Format, version_deletion::VersionReceipt};
 use serde_json::{Value, json};
-use std::{
-    process::Output,
-    time::{Duration, Instant},
-};
+use std::{process::Output, time::Duration};
 
 const PLAINTEXT: &[u8] = b"who owns my key?";
 
@@ -32,15 +29,6 @@ fn show(cluster: &Cluster, key: &str) -> Value {
 
 fn decrypts(cluster: &Cluster, ciphertext: &[u8]) {
     assert_eq!(ok(&cluster.decrypt(ciphertext)).as_bytes(), PLAINTEXT);
-}
-
-fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        // A node whose peers have not agreed asks them again after 40 seconds.
-        assert!(begun.elapsed() < Duration::from_secs(120), "{what}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
 }
 
 #[test]
@@ -74,7 +62,7 @@ fn older_versions_decrypt_and_move_after_rotation() {
         let nodes = of["nodes"].as_array().unwrap();
         nodes.iter().find(|n| n["node"] == 5).unwrap()["held"].clone()
     };
-    wait_for("node 5 erases the shares of both versions", || {
+    eventually("node 5 erases the shares of both versions", || {
         let said = status();
         held(&said) == json!([]) && held(&said["older"][0]) == json!([])
     });
@@ -87,6 +75,7 @@ fn older_versions_decrypt_and_move_after_rotation() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn unfinished_version_is_not_the_newest() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");
@@ -106,6 +95,7 @@ fn unfinished_version_is_not_the_newest() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn disabled_key_is_refused_also_by_returning_nodes() {
     // All of them use a key: one that has not heard of the order would not do.
     let mut cluster = Cluster::of(3).threshold(3).start();
@@ -140,6 +130,7 @@ fn disabled_key_is_refused_also_by_returning_nodes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn keys_are_found_by_alias_tag_and_prefix() {
     let cluster = Cluster::of(3).threshold(2).start();
     for name in ["app/mail", "app/pay", "apq", "web"] {
@@ -180,6 +171,7 @@ fn keys_are_found_by_alias_tag_and_prefix() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn deleted_key_is_destroyed_also_at_returning_nodes() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
@@ -211,14 +203,14 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
     assert_eq!(destroyed(&cluster), [false; 3], "the third may know of a cancellation");
     // Operators confirm that it does not.
     ok(&cluster.operator(&["key", "schedule-deletion", "demo", "--after", "1s", "--yes"]));
-    wait_for("two nodes destroy it", || destroyed(&cluster) == [true, true, false]);
+    eventually("two nodes destroy it", || destroyed(&cluster) == [true, true, false]);
     let text = ok(&cluster.operator(&["key", "show", "demo"]));
     assert!(text.contains("says nothing"), "the one that is missing is named: {text}");
     let listed = ask(&cluster, &["key", "list", "--prefix", "demo"]);
     assert_eq!(listed[0]["state"], "destroyed", "{listed}");
     cluster.start_node(3);
     cluster.wait_until_serving();
-    wait_for("the third destroys it", || destroyed(&cluster) == [true, true, true]);
+    eventually("the third destroys it", || destroyed(&cluster) == [true, true, true]);
 
     let text = refused(&cluster.decrypt(&ciphertext), 3);
     assert!(text.contains("this node has destroyed all that it held"), "{text}");
@@ -238,6 +230,7 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn receipts_go_by_the_holders_and_not_by_their_places() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     let run =
@@ -264,7 +257,7 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
     let signed = |key: &str| show(&cluster, key)["state"]["signed_receipts"].clone();
     for version in [1, 2] {
         cluster.pass(Duration::from_secs(3600));
-        wait_for("all nodes sign", || {
+        eventually("all nodes sign", || {
             let receipts = signed("demo");
             let receipts = receipts.as_array().unwrap().iter().map(|entry| {
                 let hex = entry["receipt"].as_str().unwrap();
@@ -275,7 +268,7 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
             receipts.eq([version; 3])
         });
     }
-    wait_for("all nodes sign for the key", || signed("whole").as_array().unwrap().len() == 3);
+    eventually("all nodes sign for the key", || signed("whole").as_array().unwrap().len() == 3);
 
     let has = |line: &str, parts: &[(&str, usize)]| {
         let text = run(&cluster, line);
@@ -298,6 +291,7 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn one_version_is_destroyed_and_the_key_lives_on() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
@@ -331,7 +325,7 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     ok(&delete("1"));
     cluster.pass(Duration::from_secs(3600));
     let receipts = || show(&cluster, "demo")["state"]["version_receipts"].as_array().unwrap().len();
-    wait_for("all nodes destroy it", || receipts() == 3);
+    eventually("all nodes destroy it", || receipts() == 3);
     let text = ok(&cluster.operator(&["key", "show", "demo"]));
     assert_eq!(text.matches("has destroyed its shares of version 1").count(), 3, "{text}");
     let tail = ok(&cluster.operator(&["audit", "tail", "3"]));

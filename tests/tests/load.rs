@@ -17,6 +17,7 @@ async fn burst(client: &Client, sealed: &[u8], count: usize) -> Vec<Error> {
 }
 
 #[tokio::test]
+#[ignore = "ci"]
 async fn busy_cluster_serves_bursts_and_keeps_its_rules() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     for name in ["decrypt", "wrap", "sign", "derive"] {
@@ -52,6 +53,7 @@ async fn busy_cluster_serves_bursts_and_keeps_its_rules() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn overload_benchmark_accounts_for_every_request() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

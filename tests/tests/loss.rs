@@ -16,6 +16,7 @@ const OVERHEAD: Duration = Duration::from_secs(5);
 /// Frozen processes keep their connections: the worst kind of slow, and what a partition looks
 /// like to whoever was connected before it.
 #[test]
+#[ignore = "ci"]
 fn silent_nodes_are_skipped_while_a_quorum_remains() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -68,6 +69,7 @@ fn silent_nodes_are_skipped_while_a_quorum_remains() {
 /// Clients that die in the middle of a request: what they began is finished and logged, and no
 /// node keeps anything for them.
 #[test]
+#[ignore = "ci"]
 fn clients_that_are_killed_leave_nothing_under_way() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -135,6 +137,7 @@ fn in_flight(address: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "ci"]
 fn key_below_its_threshold_is_reported_lost() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");

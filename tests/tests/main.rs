@@ -1,5 +1,5 @@
 //! Whole clusters of real processes, and what holds for the whole repository. One file has one subject:
-//! `cargo test -p quorate-tests lifecycle::` runs those of `lifecycle.rs`.
+//! `cargo test --workspace lifecycle:: -- --include-ignored` runs those of `lifecycle.rs`.
 
 mod absence;
 mod access;

@@ -5,14 +5,11 @@
 mod earlier;
 mod liar;
 
-use crate::{
-    holders::wait_for,
-    recovery::{RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers},
-};
+use crate::recovery::{RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers};
 use quorate_client::{
     Client, EncryptionContext, ErrorKind, MandateError, Purpose, types::Disabled,
 };
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use std::process::Output;
 
 fn operator(cluster: &Cluster, line: &str) -> String {
@@ -52,7 +49,7 @@ fn holder_makes_and_manages_keys_alone() {
         operator(cluster, "share status away/a").matches("missed the creation").count()
     };
     assert_eq!(gaps(&cluster), 2);
-    // A completion needs no mandate in force.
+    // A completion needs the refresh rule, and no mandate in force.
     operator(&cluster, "mandate end away/");
     let late = tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = Client::open(cluster.home("client")).unwrap();
@@ -62,10 +59,13 @@ fn holder_makes_and_manages_keys_alone() {
     assert!(!operator(&cluster, "order list").contains("shop/late"), "it has taken the name");
     ok(&holder(&cluster, "key describe shop/a --description bucket --tag team=shop"));
     ok(&holder(&cluster, "key disable shop/a"));
+    let rules = cluster.home("rules.toml");
+    std::fs::write(&rules, "[rules]\nrefresh_every = \"30d\"\n").unwrap();
+    ok(&cluster.operator(&["apply", rules.to_str().unwrap(), "--yes"]));
     cluster.start_node(4);
     cluster.wait_until_serving();
     assert_refused(&cluster.decrypt(&sealed), "disabled");
-    wait_for("node 4 has its shares", || gaps(&cluster) == 0);
+    eventually("node 4 has its shares", || gaps(&cluster) == 0);
     assert_eq!(ok(&cluster.decrypt(&early)), "early");
     ok(&holder(&cluster, "key enable shop/a"));
     ok(&holder(&cluster, "key create shop/late"));
@@ -89,7 +89,7 @@ fn holder_makes_and_manages_keys_alone() {
     assert!(operator(&cluster, "cluster status").contains("5 of its 5 keys"));
 
     ok(&holder(&cluster, "key schedule-deletion shop/b --after 1s --yes"));
-    wait_for("the quota has room again", || {
+    eventually("the quota has room again", || {
         // Members destroy at different moments. A call that finishes the attempt just before it
         // takes that for a rival's, and reports that the key exists.
         holder(&cluster, "key create shop/z");
@@ -136,6 +136,7 @@ async fn race(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn keys_outlast_their_signers_and_a_restore() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     let give = "mandate give pods/ --group pods --quota 9";

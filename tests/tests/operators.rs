@@ -45,6 +45,7 @@ fn is_settled(cluster: &Cluster, key: &str) {
 /// Two orders made of one state: the first that arrives goes through, the other one is brought
 /// to no node, and the key's chain has not forked.
 #[test]
+#[ignore = "ci"]
 fn one_of_two_concurrent_rotations_wins() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -82,6 +83,7 @@ fn one_of_two_concurrent_rotations_wins() {
 
 /// The commands as people type them, which read the chain and order at whatever moment.
 #[test]
+#[ignore = "ci"]
 fn concurrent_rotations_never_mix_epochs() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -120,6 +122,7 @@ fn state(cluster: &Cluster) -> [serde_json::Value; 3] {
 }
 
 #[test]
+#[ignore = "ci"]
 fn impossible_plans_are_refused_before_signing() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -164,6 +167,7 @@ pub(crate) fn forge(
 
 /// What a command would not make, an operator can still sign: every node refuses it on its own.
 #[test]
+#[ignore = "ci"]
 fn unfitting_signed_order_changes_nothing() {
     let cluster = Cluster::of(5).threshold(3).start();
     for key in ["demo", "other"] {
@@ -222,6 +226,7 @@ fn unfitting_signed_order_changes_nothing() {
 
 /// One key waits out the other's grace, and gets another operator's order meanwhile.
 #[test]
+#[ignore = "ci"]
 fn waiting_key_is_looked_up_again() {
     let cluster = Cluster::of(3).threshold(2).start();
     ["a", "b"].into_iter().for_each(|key| cluster.key(key));

@@ -111,6 +111,7 @@ fn without_home(line: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_kind_of_order_takes_every_way() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("k");

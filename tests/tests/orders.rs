@@ -34,6 +34,7 @@ fn identity_of<'a>(shown: &'a str, text: &str) -> &'a str {
 /// A co-signer has never used the key, or has seen it long ago: what is before is asked of the
 /// nodes. Of a replaced node the identities are told, though the index stays.
 #[test]
+#[ignore = "ci"]
 fn signers_see_changes_to_the_current_epoch() {
     let mut cluster = Cluster::of(6).threshold(3).operators(3).start();
     let order = path(&cluster, "order");
@@ -101,6 +102,7 @@ fn signers_see_changes_to_the_current_epoch() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn default_grant_to_all_clients_warns() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let order = path(&cluster, "order");
@@ -128,6 +130,7 @@ fn default_grant_to_all_clients_warns() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn stale_orders_must_be_written_again() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let order = path(&cluster, "order");
@@ -168,6 +171,7 @@ fn until_it_goes_through(command: impl Fn() -> Output) -> Output {
 
 /// One question for all of them, and one submission, which can be cut short.
 #[test]
+#[ignore = "ci"]
 fn directory_of_orders_is_signed_and_submitted() {
     const KEYS: usize = 12;
     let cluster = Cluster::of(6).threshold(3).operators(3).start();

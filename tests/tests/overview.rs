@@ -17,6 +17,7 @@ fn names(status: &serde_json::Value) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn reports_name_the_refresh_rule_and_no_epoch() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -43,6 +44,7 @@ fn reports_name_the_refresh_rule_and_no_epoch() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn overview_lists_only_keys_that_need_attention() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     std::thread::scope(|scope| {

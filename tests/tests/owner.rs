@@ -47,6 +47,7 @@ fn fails(output: &Output, words: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn keys_need_their_owner() {
     let mut cluster = Cluster::of(6).threshold(4).operators(3).start();
     ok(&order(&cluster, "key create old --threshold 3 --client client"));
@@ -99,6 +100,7 @@ fn keys_need_their_owner() {
 
 /// With `--direct` a client reads the orders from node 1, and only node 2 has this one.
 #[test]
+#[ignore = "ci"]
 fn unfinished_move_cannot_be_hidden() {
     let mut cluster = Cluster::of(4).threshold(3).start();
     cluster.key("k");

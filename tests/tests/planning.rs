@@ -5,17 +5,14 @@
 mod beside;
 mod cooling;
 mod doctor;
+mod earlier;
 mod mistakes;
 mod pairs;
 mod refresh;
 
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use serde_json::{Value, json};
-use std::{
-    fs,
-    process::Output,
-    time::{Duration, Instant},
-};
+use std::{fs, process::Output, time::Duration};
 
 /// Runs a command line in a home. `FILE` stands for the cluster's file.
 fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
@@ -94,15 +91,6 @@ fn opens(cluster: &Cluster, client: &str, sealed: &[u8]) -> bool {
     output.stdout == b"secret"
 }
 
-#[track_caller]
-fn until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(120);
-    while !is_done() {
-        assert!(Instant::now() < end, "never: {what}");
-        std::thread::sleep(Duration::from_millis(300));
-    }
-}
-
 /// Twenty keys of which the last is granted to nobody, a group, and a mandate.
 fn twenty_keys(clients: &str) -> String {
     let keys = (0..17).map(|n| format!("[keys.k{n}]\nclients = [\"c{}\"]\n", n % 10));
@@ -126,6 +114,7 @@ fn twenty_keys(clients: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn twenty_keys_take_one_apply_and_approval() {
     let mut cluster = Cluster::of(5).operators(3).log_filter("info").start();
     let names: Vec<_> = (0..10).map(|n| format!("c{n}")).collect();

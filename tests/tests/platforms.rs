@@ -24,6 +24,7 @@ use tempfile::TempDir;
 const START: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "ci"]
 fn shipped_units_run_as_documented() {
     if !geteuid().is_root() || !Machine::can_be_made() {
         return println!("skipped: this takes root, and the right to mount");

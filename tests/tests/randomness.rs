@@ -30,6 +30,7 @@ fn quorate(broken: Option<&Path>, args: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "ci"]
 fn key_generation_and_encryption_fail_without_randomness() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -60,6 +61,7 @@ fn key_generation_and_encryption_fail_without_randomness() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_without_randomness_does_not_start() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let broken = broken_randomness(&cluster.home("client"));

@@ -15,8 +15,7 @@ mod versions;
 pub(crate) use reader::Reader;
 pub(crate) use route::{RESCUE_ALONE, RESTORE_ALONE, RESTORE_TOGETHER};
 
-use crate::holders::wait_for;
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, eventually, ok};
 use std::{fs, path::PathBuf, process::Output};
 
 const PLAINTEXT: &str = "who owns my key?";
@@ -64,7 +63,7 @@ pub(crate) fn wipe_servers(cluster: &mut Cluster) {
 
 /// Waits until so many nodes are known to run on old copies.
 fn wait_for_quarantine(cluster: &Cluster, nodes: usize) {
-    wait_for("the quarantine of the copies", || {
+    eventually("the quarantine of the copies", || {
         let status = quorate(cluster, "operator-1", "cluster status").stdout;
         String::from_utf8_lossy(&status).matches("is in quarantine for good").count() >= nodes
     });

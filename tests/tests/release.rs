@@ -79,6 +79,7 @@ const SAMPLE: &str = r#"
 "#;
 
 #[test]
+#[ignore = "ci"]
 fn new_commit_compiles_only_the_program() {
     let top = tempfile::tempdir().unwrap();
     let run = |script: &str| shell(top.path(), script);

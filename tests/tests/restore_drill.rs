@@ -13,6 +13,7 @@ use std::{
 };
 
 #[test]
+#[ignore = "ci"]
 fn restore_drill_proves_both_halves_without_harm() {
     let cluster = Cluster::of(5).threshold(3).start();
     for purpose in ["decrypt", "derive", "sign", "wrap"] {
@@ -37,6 +38,7 @@ fn restore_drill_proves_both_halves_without_harm() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn restore_drill_names_what_an_old_backup_lacks() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("checked");
@@ -66,6 +68,7 @@ fn restore_drill_names_what_an_old_backup_lacks() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn real_custodians_restore_stand_in_keys() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("payroll");

@@ -58,6 +58,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rolled_back_node_never_answers_and_is_replaced() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -199,6 +200,7 @@ fn move_away(home: &Path) -> (SocketAddr, SocketAddr) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn cloned_node_raises_alarm_within_a_minute() {
     let mut cluster = Cluster::of(4).threshold(3).start();
     cluster.key("demo");

@@ -2,11 +2,8 @@
 //! place.
 
 use quorate_client::{Client, EncryptionContext};
-use quorate_tests::{Cluster, binary, json, ok};
-use std::{
-    process::{Command, Output},
-    time::{Duration, Instant},
-};
+use quorate_tests::{Cluster, binary, eventually, json, ok};
+use std::process::{Command, Output};
 
 const PLAINTEXT: &[u8] = b"who owns my key?";
 
@@ -27,15 +24,8 @@ fn node_status(cluster: &Cluster, home: &str) -> String {
     String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
-fn wait_for(what: &str, mut is: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !is() {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
 #[test]
+#[ignore = "ci"]
 fn new_node_joins_and_the_roster_survives_restarts() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -76,7 +66,7 @@ fn new_node_joins_and_the_roster_survives_restarts() {
     ok(&cluster.operator(&["share", "reshare", "demo", "--committee", "2,3,5,6"]));
     decrypts(&old_client);
     // It hears of the orders that were given before its time.
-    wait_for("the sixth node has the orders", || {
+    eventually("the sixth node has the orders", || {
         let log = std::fs::read_to_string(cluster.log("node-6")).expect("a log");
         log.contains("revoke client") && log.contains("add client")
     });
@@ -90,7 +80,7 @@ fn new_node_joins_and_the_roster_survives_restarts() {
         cluster.start_node(index);
     }
     cluster.start_coordinator();
-    wait_for("six nodes serve", || {
+    eventually("six nodes serve", || {
         let out = cluster.operator(&["--output", "json", "cluster", "status"]);
         let status: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap_or_default();
         status["roster_version"] == 2 && status["serving"] == 6
@@ -105,6 +95,7 @@ fn new_node_joins_and_the_roster_survives_restarts() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn replaced_node_identity_is_refused() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     for name in ["one", "two", "elsewhere"] {
@@ -140,7 +131,7 @@ fn replaced_node_identity_is_refused() {
 
     // The old identity comes back with the old roster: a coordinator tells it.
     cluster.start_node_in(9, "node-3");
-    wait_for("the old identity knows that it is out", || {
+    eventually("the old identity knows that it is out", || {
         node_status(&cluster, "node-3").contains("removed")
     });
     // The new one can be needed.
@@ -151,6 +142,7 @@ fn replaced_node_identity_is_refused() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn removed_node_erases_and_moved_node_is_found() {
     let mut cluster = Cluster::of(6).threshold(3).start();
     cluster.key("demo");
@@ -171,7 +163,7 @@ fn removed_node_erases_and_moved_node_is_found() {
     // It starts, and still knows that it is out.
     cluster.stop(4);
     cluster.start_node(4);
-    wait_for("it is out", || node_status(&cluster, "node-4").contains("removed"));
+    eventually("it is out", || node_status(&cluster, "node-4").contains("removed"));
     cluster.kill(4);
 
     // Node 5 moves to another port.
@@ -203,6 +195,7 @@ fn removed_node_erases_and_moved_node_is_found() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn several_operators_sign_a_roster_as_a_file() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let card = cluster.new_node(4, "");
@@ -255,6 +248,7 @@ fn move_node(cluster: &mut Cluster, index: u16) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_coordinator_remembers_where_nodes_moved() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -270,6 +264,7 @@ fn a_coordinator_remembers_where_nodes_moved() {
 
 /// Nobody can show who holds a key whose members are all away: their shares may be whole.
 #[test]
+#[ignore = "ci"]
 fn absent_members_are_not_taken_for_lost() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     ok(&cluster.operator(&[

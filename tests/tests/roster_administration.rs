@@ -40,6 +40,7 @@ async fn decide(first: Admin<'_>, second: Admin<'_>, next: NextRoster) -> Submit
 }
 
 #[test]
+#[ignore = "ci"]
 fn program_seals_and_changes_the_roster() {
     let cluster = Cluster::of(5).threshold(3).operators(3).start();
     let card = std::fs::read_to_string(cluster.new_node(6, "")).unwrap();
@@ -82,6 +83,7 @@ fn program_seals_and_changes_the_roster() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn program_cannot_lose_a_key_unawares() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     ok(&cluster.operator(&["key", "create", "payroll", "--committee", "1,2,4,5"]));
@@ -123,6 +125,7 @@ fn program_cannot_lose_a_key_unawares() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn program_hears_of_an_unsealed_unproven_roster() {
     let cluster = Cluster::of(5).threshold(3).start();
     tokio::runtime::Runtime::new().unwrap().block_on(async {

@@ -63,6 +63,7 @@ impl Load {
 }
 
 #[test]
+#[ignore = "ci"]
 fn committee_and_threshold_change_while_clients_decrypt() {
     let cluster = Cluster::of(9).threshold(3).start();
     ok(&cluster.operator(&["key", "create", "demo", "--committee", "1,2,3,4,5"]));
@@ -139,6 +140,7 @@ fn absent_node_is_named_and_repaired() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_is_drained_with_one_command() {
     let mut cluster = Cluster::of(6).threshold(3).start();
     for name in ["one", "two", "elsewhere"] {
@@ -160,6 +162,7 @@ fn a_node_is_drained_with_one_command() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn schedule_refreshes_until_an_order_ends_it() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -198,6 +201,7 @@ fn epoch_of(cluster: &Cluster) -> u64 {
 
 /// With two operators needed a reshare is a file, and says what changes before it is signed.
 #[test]
+#[ignore = "ci"]
 fn order_shows_joining_and_leaving_nodes_before_signing() {
     let cluster = Cluster::of(6).threshold(3).operators(3).start();
     let order = cluster.home("order");

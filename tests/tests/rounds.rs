@@ -15,6 +15,7 @@ use std::{
 };
 
 #[test]
+#[ignore = "ci"]
 fn common_operations_keep_their_rounds() {
     let cluster = Cluster::of(3).threshold(2).start();
     for words in [

@@ -12,6 +12,7 @@ const ENCRYPT: &str = "openssl pkeyutl -encrypt -pubin -inkey public.pem -in mes
 const CAN_SIGN: &str = "raw private operation, which can also sign";
 
 #[test]
+#[ignore = "ci"]
 fn imported_key_opens_what_openssl_encrypts() {
     if !is_installed("openssl") {
         return;

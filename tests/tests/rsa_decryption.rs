@@ -22,6 +22,7 @@ use quorate_types::{
 use std::{collections::BTreeSet, process::Command};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn nodes_raise_only_ciphertexts_and_liars_are_named() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     run(&cluster, "operator key create inbox --suite rsa-oaep-2048 --yes");
@@ -105,6 +106,7 @@ async fn listed_orders(cluster: &Cluster, layers: u16) -> usize {
 }
 
 #[test]
+#[ignore = "ci"]
 fn one_modulus_never_has_both_purposes() {
     if !is_installed("openssl") {
         return;

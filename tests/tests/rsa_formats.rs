@@ -16,6 +16,7 @@ use std::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn other_programs_accept_rsa_tokens_certificates_and_ssh() {
     if !is_installed("openssl") {
         return;

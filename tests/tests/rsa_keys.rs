@@ -10,6 +10,7 @@ use std::io::{BufRead, BufReader};
 const SIGNS: &str = "client sign --key old message | cmp - expected";
 
 #[test]
+#[ignore = "ci"]
 fn rsa_keys_survive_every_move() {
     if !is_installed("openssl") {
         return;
@@ -107,6 +108,7 @@ fn other_files_are_read(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn generated_key_waits_for_the_second_operator() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let create = ["key", "create", "new", "--suite", "rsa-2048", "--yes"];

@@ -24,6 +24,7 @@ use std::{
 const CREATE: &str = "operator key create rsa --suite rsa-2048 --yes";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn openssl_verifies_both_paddings() {
     if !is_installed("openssl") {
         return;
@@ -66,6 +67,7 @@ async fn openssl_verifies_both_paddings() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn signing_survives_a_dead_node_and_names_a_liar() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     run(&cluster, CREATE);
@@ -86,6 +88,7 @@ fn signing_survives_a_dead_node_and_names_a_liar() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn carrier_never_signs_and_nodes_check_items_and_limits() {
     let cluster = Cluster::of(3).threshold(3).start();
     run(&cluster, &format!("{CREATE} --acknowledge-fragile"));

@@ -16,6 +16,7 @@ use std::{
 const NOBODY: u32 = 65_534;
 
 #[test]
+#[ignore = "ci"]
 fn ordinary_machine_runs_nodes_and_clients() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.stop(1);

@@ -11,21 +11,13 @@ mod renewal;
 mod restore;
 pub(crate) mod seed;
 
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use rustix::process::Pid;
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 fn ask(cluster: &Cluster, args: &[&str]) -> Value {
     json(&cluster.operator(&[&["--output", "json"], args].concat()))
-}
-
-fn wait_for(what: &str, happened: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !happened() {
-        assert!(begun.elapsed() < Duration::from_secs(180), "{what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 fn committee(cluster: &Cluster, key: &str) -> Vec<u16> {
@@ -35,6 +27,7 @@ fn committee(cluster: &Cluster, key: &str) -> Vec<u16> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn placed_key_lives_on_five_of_eight() {
     let mut cluster = Cluster::of(8).start();
     cluster.kill(8);
@@ -64,11 +57,14 @@ fn placed_key_lives_on_five_of_eight() {
     assert_eq!(committee(&cluster, "demo"), members);
 
     ok(&cluster.operator(&["key", "schedule-deletion", "demo", "--after", "2s", "--yes"]));
-    wait_for("the key is destroyed", || ask(&cluster, &["key", "list"])[0]["state"] == "destroyed");
+    eventually("the key is destroyed", || {
+        ask(&cluster, &["key", "list"])[0]["state"] == "destroyed"
+    });
     assert!(!cluster.decrypt(&ciphertext).status.success());
 }
 
 #[test]
+#[ignore = "ci"]
 fn long_run_says_first_how_to_resume() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("one");
@@ -87,7 +83,7 @@ fn long_run_says_first_how_to_resume() {
 ///
 /// `QUORATE_KEYS` and `QUORATE_NODES` set the size. The keys are seeded, not created by ceremonies.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn many_keys_start_list_and_refresh() {
     let keys = setting("QUORATE_KEYS", 100_000);
     let nodes: u16 = std::env::var("QUORATE_NODES").map_or(15, |nodes| nodes.parse().unwrap());
@@ -98,14 +94,14 @@ fn many_keys_start_list_and_refresh() {
     for node in 1..=nodes {
         // The first start also replays sled's log of the seeding.
         cluster.start_node_with(node, DEPLOYED);
-        timed("first start", || wait_for("a node starts", || cluster.is_healthy(node)));
+        timed("first start", || eventually("a node starts", || cluster.is_healthy(node)));
         cluster.kill(node);
         cluster.start_node_with(node, DEPLOYED);
-        timed("next start", || wait_for("a node starts", || cluster.is_healthy(node)));
+        timed("next start", || eventually("a node starts", || cluster.is_healthy(node)));
     }
     cluster.start_coordinator();
     timed("quarantine", || {
-        wait_for("all serve", || (1..=nodes).all(|node| cluster.is_serving(node)))
+        eventually("all serve", || (1..=nodes).all(|node| cluster.is_serving(node)))
     });
     print_memory(&cluster);
 
@@ -130,7 +126,7 @@ fn miss_a_refresh(cluster: &mut Cluster, key: &str) {
     cluster.kill(member);
     ok(&cluster.operator(&["share", "refresh", key, "--allow-absent", "1", "--yes"]));
     cluster.start_node(member);
-    timed("return", || wait_for("the member serves", || cluster.is_serving(member)));
+    timed("return", || eventually("the member serves", || cluster.is_serving(member)));
     let status = ok(&cluster.operator(&["--output", "json", "cluster", "status"]));
     assert!(status.contains("holds no share of 1 of its keys"), "{status}");
 }
@@ -139,7 +135,7 @@ fn miss_a_refresh(cluster: &mut Cluster, key: &str) {
 ///
 /// Seeds only one node, with a share of every key.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn full_node_starts_with_all_its_shares() {
     let keys = setting("QUORATE_KEYS", 100_000);
     let mut cluster = Cluster::of(5).start();
@@ -151,9 +147,9 @@ fn full_node_starts_with_all_its_shares() {
         std::fs::write(&log, "").unwrap();
         cluster.start_node_with(1, DEPLOYED);
         timed("listening", || {
-            wait_for("it listens", || std::fs::read_to_string(&log).unwrap().contains("serving"))
+            eventually("it listens", || std::fs::read_to_string(&log).unwrap().contains("serving"))
         });
-        timed("then healthy", || wait_for("it is healthy", || cluster.is_healthy(1)));
+        timed("then healthy", || eventually("it is healthy", || cluster.is_healthy(1)));
         print_memory(&cluster);
         assert!(cluster.stop(1).success());
     }
@@ -183,11 +179,11 @@ fn seeded(keys: u64) -> Cluster {
     seed::seed(&cluster.home(""), keys, nodes.into());
     for node in 1..=nodes {
         cluster.start_node_with(node, DEPLOYED);
-        wait_for("a node starts", || cluster.is_healthy(node));
+        eventually("a node starts", || cluster.is_healthy(node));
     }
     cluster.start_coordinator();
     for node in 1..=nodes {
-        wait_for("a node serves", || cluster.is_serving(node));
+        eventually("a node serves", || cluster.is_serving(node));
     }
     cluster
 }

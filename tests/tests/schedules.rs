@@ -64,6 +64,7 @@ fn restart_coordinator(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn schedule_covers_every_version_under_later_rosters() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("demo");
@@ -118,6 +119,7 @@ fn schedule_covers_every_version_under_later_rosters() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn schedules_wait_until_a_retired_member_is_replaced() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     for (key, committee) in [("all", "1,2,3,4,5"), ("some", "1,2,4,5")] {
@@ -169,6 +171,7 @@ fn schedules_wait_until_a_retired_member_is_replaced() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn versions_to_come_are_refreshed_or_reported() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     for (key, option) in [("plain", &[][..]), ("demo", &["--refresh-every", "1h"])] {
@@ -201,6 +204,7 @@ fn versions_to_come_are_refreshed_or_reported() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn pending_deletion_pauses_rotations_but_not_refreshes() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     for key in ["kept", "leaving"] {
@@ -222,6 +226,7 @@ fn pending_deletion_pauses_rotations_but_not_refreshes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn repeated_command_schedules_only_later_keys_and_versions() {
     let cluster = Cluster::of(3).threshold(2).start();
     let schedule_rest = || {

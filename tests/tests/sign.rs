@@ -83,6 +83,7 @@ fn signing_needs_three_of_five_nodes() {
 
 /// The shares move, to nodes of another number and threshold; the public key stays.
 #[test]
+#[ignore = "ci"]
 fn public_key_survives_refresh_and_reshare() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     key_that_signs(&cluster);
@@ -110,6 +111,7 @@ fn public_key_survives_refresh_and_reshare() {
 /// Old versions verify only, whoever still asks for them; a client that has not heard of the newest
 /// does, and signs with it.
 #[test]
+#[ignore = "ci"]
 fn only_the_newest_version_signs() {
     let cluster = Cluster::of(5).threshold(3).start();
     key_that_signs(&cluster);
@@ -150,6 +152,7 @@ fn only_the_newest_version_signs() {
 /// Nodes are killed and started again while a client signs: no signature is wrong, and no nonce of
 /// an earlier start is of use.
 #[test]
+#[ignore = "ci"]
 fn signatures_go_on_while_nodes_start_again() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     key_that_signs(&cluster);
@@ -198,6 +201,7 @@ fn signatures_go_on_while_nodes_start_again() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn pinned_key_verifies_signatures_offline() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     key_that_signs(&cluster);
@@ -236,6 +240,7 @@ fn pinned_key_verifies_signatures_offline() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn other_programs_verify_what_a_quorum_has_signed() {
     let cluster = Cluster::of(3).threshold(2).start();
     key_that_signs(&cluster);
@@ -309,6 +314,7 @@ fn ssh_keygen_verifies(cluster: &Cluster, home: &Path, input: &str, data: &[u8])
 
 /// One signature is one round trip once nonces are there, and a thousand messages take few.
 #[test]
+#[ignore = "ci"]
 fn nonces_are_prefetched_and_batches_signed_whole() {
     let cluster = Cluster::of(3).threshold(2).start();
     key_that_signs(&cluster);
@@ -341,6 +347,7 @@ fn nonces_are_prefetched_and_batches_signed_whole() {
 
 /// Many callers at once share what is drawn: no node is asked to keep more than it may.
 #[test]
+#[ignore = "ci"]
 fn concurrent_signatures_respect_the_nonce_limit() {
     let cluster = Cluster::of(3).threshold(2).start();
     key_that_signs(&cluster);
@@ -374,6 +381,7 @@ fn concurrent_signatures_respect_the_nonce_limit() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn signing_checks_purpose_and_message_length() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -7,6 +7,7 @@ use std::{fs, process::Command};
 const PLAINTEXT: &[u8] = b"who owns my key?";
 
 #[test]
+#[ignore = "ci"]
 fn clients_follow_when_every_party_is_replaced() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -10,6 +10,7 @@ fn text(out: &Output) -> (String, String) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn failed_creation_blocks_no_command_about_all_keys() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     text(&cluster.operator(&["key", "create", "good"]));
@@ -41,6 +42,7 @@ fn failed_creation_blocks_no_command_about_all_keys() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn creation_that_lacks_a_node_is_replaced_by_one_that_can_spare_it() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).start();
     assert!(cluster.stop(4).success());
@@ -62,6 +64,7 @@ fn creation_that_lacks_a_node_is_replaced_by_one_that_can_spare_it() {
 
 /// An order for it would make nothing, and say that the key is of another kind.
 #[test]
+#[ignore = "ci"]
 fn existing_key_is_not_created_again() {
     let cluster = Cluster::of(3).threshold(2).start();
     text(&cluster.operator(&["key", "create", "one", "--purpose", "sign"]));

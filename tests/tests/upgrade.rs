@@ -100,6 +100,7 @@ impl Drop for Ends<'_> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rolling_upgrade_under_load_fails_no_request() {
     let mut plan = Cluster::of(5).threshold(3);
     if let Some(old) = old_binaries() {
@@ -164,6 +165,7 @@ fn ok_text(out: &Output) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn node_of_another_major_version_is_named() {
     let mut cluster = Cluster::of(4).threshold(3).start();
     cluster.key("demo");
@@ -197,6 +199,7 @@ fn node_of_another_major_version_is_named() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn store_of_newer_format_is_refused_and_kept() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

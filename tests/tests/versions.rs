@@ -49,6 +49,7 @@ fn decrypts(cluster: &Cluster, ciphertext: &[u8]) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn scheduled_and_manual_rotations_coexist() {
     let mut cluster = Cluster::of(4).threshold(2).clocks().start();
     cluster.key("demo");

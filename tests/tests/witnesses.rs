@@ -6,11 +6,11 @@ mod relay;
 mod release;
 
 use forger::{append, entries, restore, snapshot};
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use quorate_types::{AuditEntry, Event, Format, Millis};
 use relay::Relay;
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The result of `audit verify`, with findings in the form "NODE KIND".
 struct Audit {
@@ -38,20 +38,11 @@ impl Audit {
     }
 }
 
-#[track_caller]
-fn eventually(mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < Duration::from_secs(90), "it has not happened");
-        std::thread::sleep(Duration::from_millis(200));
-    }
-}
-
 /// Starts a node, and waits until it listens. It may stay in quarantine.
 fn start(cluster: &mut Cluster, node: u16) {
     cluster.start_node(node);
     let endpoint = forger::rosters(cluster).roster().nodes[usize::from(node) - 1].endpoint.clone();
-    eventually(|| std::net::TcpStream::connect(endpoint.as_str()).is_ok());
+    eventually("the node listens", || std::net::TcpStream::connect(endpoint.as_str()).is_ok());
 }
 
 /// Returns the texts of the findings about logs in `cluster status`.
@@ -63,6 +54,7 @@ fn alarms(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn edited_dropped_reordered_and_rewound_logs_are_named() {
     // Four forgers are t − 1.
     let mut cluster = Cluster::of(7).threshold(5).start();
@@ -107,7 +99,7 @@ fn edited_dropped_reordered_and_rewound_logs_are_named() {
     (1..=7).for_each(|node| cluster.kill(node));
     start(&mut cluster, 1);
     cluster.start_coordinator();
-    eventually(|| alarms(&cluster).len() == 4);
+    eventually("four alarms", || alarms(&cluster).len() == 4);
     assert!(alarms(&cluster)[3].contains("node-7 has REWOUND"));
 
     let file = cluster.home("evidence.txt");
@@ -117,12 +109,13 @@ fn edited_dropped_reordered_and_rewound_logs_are_named() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn two_nodes_and_the_coordinator_hide_nothing() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
     ok(&cluster.decrypt(&cluster.encrypt("demo", b"secret")));
     // The coordinator carries checkpoints unasked.
-    eventually(|| {
+    eventually("four peers cosign", || {
         let shown = json(&cluster.operator(&["--output", "json", "audit", "witnesses"]));
         shown["logs"][0]["cosigned"].as_array().unwrap().len() == 4
     });
@@ -138,7 +131,7 @@ fn two_nodes_and_the_coordinator_hide_nothing() {
     a_split_view_is_named(&mut cluster, &relay);
     drop(relay);
     cluster.start_coordinator();
-    eventually(|| alarms(&cluster).len() == 1);
+    eventually("one alarm", || alarms(&cluster).len() == 1);
 
     // A successor begins an empty log under the same index.
     cluster.stop(5);
@@ -194,7 +187,7 @@ fn a_split_view_is_named(cluster: &mut Cluster, relay: &Relay) {
 }
 
 #[test]
-#[ignore = "measures; run it with --release"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn measure_verifying_a_million_entries() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.stop(1);

@@ -65,6 +65,7 @@ fn wrapped_data_survives_node_loss_and_refresh() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn data_keys_decrypt_and_ciphertexts_change_keys() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -111,6 +112,7 @@ fn data_keys_decrypt_and_ciphertexts_change_keys() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_operation_takes_json_lines() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -7,6 +7,11 @@
 //! handler takes its arguments and the `Context`, which opens the home. It formats results with
 //! [`render`], and returns a `Report` or a [`failure::Failure`].
 
+#![cfg_attr(
+    test,
+    allow(dead_code, unreachable_pub, unused_imports, reason = "`compat` is left out")
+)]
+
 // Its `eprintln!` and `eprint!` escape what a terminal would not show. They also survive a closed
 // stderr: `2>&1 | head` must not end a command half-way.
 #[macro_use]
@@ -14,6 +19,9 @@ extern crate quorate_host;
 
 #[allow(missing_docs, reason = "doc comments on arguments are the help text")]
 mod commands;
+// The compiler generates code for every `pub async fn`, and those of this module reach all commands.
+// Unit tests call none of them; `tests/released.rs` does.
+#[cfg(not(test))]
 mod compat;
 #[allow(missing_docs, reason = "doc comments on arguments are the help text")]
 mod console;
@@ -28,6 +36,7 @@ pub mod render;
 pub mod time;
 mod timing;
 
+#[cfg(not(test))]
 #[doc(hidden)]
 pub use compat::{
     args, armored, bench, cmd, compose, demo, destination, dev, findings, floor, layout, local,

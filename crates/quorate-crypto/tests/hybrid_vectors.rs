@@ -198,7 +198,7 @@ fn hybrid_keys_compute_what_is_stored() {
 }
 
 #[test]
-#[ignore = "writes docs/protocol/vectors/hybrid.json"]
+#[ignore = "tool: writes docs/protocol/vectors/hybrid.json"]
 fn write_hybrid_vectors() {
     fs::write(PATH, serde_json::to_string_pretty(&vector()).unwrap() + "\n").unwrap();
 }

@@ -343,7 +343,7 @@ fn what_a_client_computes_is_what_is_stored() {
 }
 
 #[test]
-#[ignore = "writes docs/protocol/vectors/sign.json"]
+#[ignore = "tool: writes docs/protocol/vectors/sign.json"]
 fn write_what_a_client_computes() {
     fs::write(PATH, serde_json::to_string_pretty(&vector()).unwrap() + "\n").unwrap();
 }

@@ -37,7 +37,7 @@ fn render(vector: &Value) -> String {
 }
 
 #[test]
-#[ignore = "writes docs/protocol/vectors"]
+#[ignore = "tool: writes docs/protocol/vectors"]
 fn write_vectors() {
     fs::create_dir_all(path("x").parent().unwrap()).unwrap();
     for (name, make) in FILES {

@@ -14,6 +14,7 @@ use quorate_tests::{Cluster, ok};
 use std::{io, sync::mpsc, time::SystemTime};
 
 #[test]
+#[ignore = "ci"]
 fn sdk_moves_many_keys_and_exports_one() {
     let cluster = Cluster::of(5).threshold(3).start();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -35,6 +36,7 @@ fn sdk_moves_many_keys_and_exports_one() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn moves_follow_a_roster_submitted_elsewhere() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -56,6 +58,7 @@ fn moves_follow_a_roster_submitted_elsewhere() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn repair_without_its_node_is_a_failure() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");

@@ -12,6 +12,7 @@ use std::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn files_are_traced_to_their_uses() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     for key in [

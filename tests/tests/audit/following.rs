@@ -5,7 +5,7 @@ use super::{
     relay::{Relay, derive},
     run,
 };
-use quorate_tests::{Cluster, ok, stderr};
+use quorate_tests::{Cluster, eventually, ok, stderr};
 use serde_json::Value;
 use std::{
     fs,
@@ -14,12 +14,13 @@ use std::{
     process::Child,
     sync::mpsc,
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn followers_miss_no_use_through_outages() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
@@ -82,11 +83,11 @@ fn program_gets_every_use(cluster: &mut Cluster) {
         received.to_str().unwrap(),
     ];
     let watcher = Watcher(cluster.start_quorate("client", &watch));
-    wait_for("the cursor", || cursor.exists());
+    eventually("the cursor", || cursor.exists());
     let second = cluster.client(&["audit", "export", "--cursor", cursor.to_str().unwrap()], b"");
     assert!(stderr(&second).contains("another process"), "{}", stderr(&second));
     ok(&run(cluster, "client", "derive --key ids --encoding hex --context case=before"));
-    wait_for("a failed delivery", || received.with_extension("tried").exists());
+    eventually("a failed delivery", || received.with_extension("tried").exists());
     drop(watcher);
 
     cluster.stop_coordinator();
@@ -94,9 +95,9 @@ fn program_gets_every_use(cluster: &mut Cluster) {
     fs::write(&received, "").unwrap();
     let _watcher = Watcher(cluster.start_quorate("client", &watch));
     let text = || fs::read_to_string(&received).unwrap();
-    wait_for("the notice of the outage", || text().contains("log_unread"));
+    eventually("the notice of the outage", || text().contains("log_unread"));
     cluster.start_coordinator();
-    wait_for("both uses", || {
+    eventually("both uses", || {
         ["before quorum", "during quorum"]
             .iter()
             .all(|case| cases(&text()).contains(&case.to_string()))
@@ -151,14 +152,6 @@ fn cases(text: &str) -> Vec<String> {
         Some(format!("{} {}", used["context"]["case"].as_str()?, used["coverage"].as_str()?))
     };
     text.lines().filter_map(case).collect()
-}
-
-pub(super) fn wait_for(what: &str, has_come: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !has_come() {
-        assert!(begun.elapsed() < PATIENCE, "{what} did not come");
-        thread::sleep(Duration::from_millis(50));
-    }
 }
 
 /// A watching process, which is killed when this is dropped.

@@ -13,7 +13,7 @@ use quorate_client::{
     transport::SignedBytes,
 };
 use quorate_crypto::hash::Label;
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, eventually, ok};
 use quorate_types::{
     AuditEntry, Event, Fingerprint, Format, LogReceipt,
     uses::{PageEntry, UsePage},
@@ -21,6 +21,7 @@ use quorate_types::{
 use std::{fs, process::Command, sync::OnceLock};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn hidden_and_stolen_uses_are_attributed() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
@@ -45,7 +46,7 @@ async fn hidden_and_stolen_uses_are_attributed() {
         fs::rename(image, home).unwrap();
     });
     cluster.pass(SETTLED);
-    super::following::wait_for("all logs", || {
+    eventually("all logs", || {
         run(&cluster, "client", "audit query --until 1d --check").status.success()
     });
 

@@ -18,12 +18,13 @@ const PER_DAY: u64 = 25_000;
 const KEYS: u64 = 10;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures; writes 2 GB"]
+#[ignore = "tool: a benchmark that writes 2 GB"]
 async fn query_one_day_among_million_entries() {
     measure(40).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn uses_merge_across_pages() {
     measure(1).await;
 }

@@ -1,7 +1,7 @@
 //! A decision is carried out whole or is a finding, whatever happens before and after it.
 
-use super::{announced, carol, until, until_stage};
-use quorate_tests::{Cluster, ok, stderr};
+use super::{announced, carol, until_stage};
+use quorate_tests::{Cluster, eventually, ok, stderr};
 use serde_json::{Value, json};
 use std::{process::Output, time::Duration};
 
@@ -39,6 +39,7 @@ fn is_drained(cluster: &Cluster, key: &str, version: u32) -> bool {
 }
 
 #[test]
+#[ignore = "ci"]
 fn drain_is_whole_and_nothing_undoes_it() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).clocks().start();
     ok(&order(cluster, &format!("mandate give old/ --client client --quota 9 {PLACE}")));
@@ -63,11 +64,11 @@ fn drain_is_whole_and_nothing_undoes_it() {
     let approved = approve(cluster, "operator-2", &ok(&drain));
     assert_eq!(approved.status.code(), Some(8), "{}", stderr(&approved));
     for (key, version) in [("k", 1), ("k", 2), ("k", 3), ("early", 1), ("shop/a", 1)] {
-        until("the version has moved", || is_drained(cluster, key, version));
+        eventually("the version has moved", || is_drained(cluster, key, version));
     }
     let shown = ok(&run(cluster, "operator-1", "--output json key show early --version 1"));
     assert_eq!(serde_json::from_str::<Value>(&shown).unwrap()["committee"], json!([1, 2, 4]));
-    until("nothing is left", || {
+    eventually("nothing is left", || {
         ["cooling-off", "dropped", "schedules"]
             .iter()
             .all(|about| advice(cluster, about).is_empty())
@@ -80,7 +81,9 @@ fn drain_is_whole_and_nothing_undoes_it() {
     let again = "mandate give shop/ --client client --quota 9 --committee 1,2,4";
     assert!(advice(cluster, "mandates")[0].contains(again));
     ok(&approve(cluster, "operator-2", &stderr(&drain)));
-    until("the mandate follows", || run(cluster, "client", "key rotate shop/a").status.success());
+    eventually("the mandate follows", || {
+        run(cluster, "client", "key rotate shop/a").status.success()
+    });
     ok(&run(cluster, "client", "key create shop/b"));
     assert!(is_drained(cluster, "shop/a", 2) && advice(cluster, "mandates").is_empty());
 
@@ -93,17 +96,18 @@ fn drain_is_whole_and_nothing_undoes_it() {
         assert!(read.contains("the schedule of versions of early pauses"), "{read}");
     }
     cluster.pass(31 * DAY);
-    until("the schedule has followed", || is_drained(cluster, "k", 4));
+    eventually("the schedule has followed", || is_drained(cluster, "k", 4));
     let log = || std::fs::read_to_string(cluster.log("coordinator")).unwrap();
-    until("nodes refuse the other", || log().contains("early has moved since"));
+    eventually("nodes refuse the other", || log().contains("early has moved since"));
     assert!(advice(cluster, "schedules")[0].contains("share schedule --ended"));
     ok(&order(cluster, "share schedule --ended"));
-    until("it goes on", || is_drained(cluster, "early", 2));
+    eventually("it goes on", || is_drained(cluster, "early", 2));
     assert!(ok(&run(cluster, "operator-1", "key show early")).contains("3 of 3"));
     assert!(advice(cluster, "schedules").is_empty());
 }
 
 #[test]
+#[ignore = "ci"]
 fn key_made_during_a_drain_is_a_finding() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
     ok(&order(cluster, &format!("key create k --client client {PLACE}")));
@@ -115,14 +119,19 @@ fn key_made_during_a_drain_is_a_finding() {
     assert!(told.contains("is proposed, and would place new keys on node 3"), "{told}");
     ok(&order(cluster, &format!("key create late --client client {PLACE}")));
     ok(&approve(cluster, "operator-2", &proposed));
-    until("the status names it", || advice(cluster, "drain").concat().contains("share drain 3"));
+    eventually("the status names it", || {
+        advice(cluster, "drain").concat().contains("share drain 3")
+    });
     ok(&order(cluster, line));
-    until("the node is empty", || advice(cluster, "drain").is_empty());
+    eventually("the node is empty", || advice(cluster, "drain").is_empty());
     ok(&approve(cluster, "operator-2", &mandate));
-    until("the mandate is found", || advice(cluster, "drain").concat().contains("share drain 3"));
+    eventually("the mandate is found", || {
+        advice(cluster, "drain").concat().contains("share drain 3")
+    });
 }
 
 #[test]
+#[ignore = "ci"]
 fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).clocks().start();
     ok(&order(cluster, "key create k --client client"));
@@ -152,7 +161,7 @@ fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     // The grant outlasts its announcer and its expiry as a finding, until it is made again.
     assert_eq!(advice(cluster, "dropped").len(), 1);
     cluster.pass(9 * DAY);
-    until("the key is destroyed", || {
+    eventually("the key is destroyed", || {
         !ok(&run(cluster, "operator-1", "key list")).contains("pending-deletion")
     });
     cluster.kill(3);
@@ -161,7 +170,7 @@ fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     let approved = approve(cluster, "operator-3", &ok(&run(cluster, "operator-1", again)));
     assert_eq!(approved.status.code(), Some(8), "{}", stderr(&approved));
     let sealed = cluster.encrypt("k", b"granted");
-    until("the grant acts", || cluster.decrypt(&sealed).status.success());
+    eventually("the grant acts", || cluster.decrypt(&sealed).status.success());
     assert!(advice(cluster, "dropped").is_empty());
     cluster.start_node(3);
     cluster.wait_until_serving();
@@ -183,10 +192,10 @@ fn overwritten_grant_is_a_finding(cluster: &mut Cluster) {
     let [(first, waits), (_, waits_too)] = ["bob", "eve"].map(|user| give(cluster, user));
     assert_eq!([waits, waits_too], [Some(8); 2]);
     let line = format!("--direct order resume {first}");
-    until("the first passes", || run(cluster, "operator-1", &line).status.success());
+    eventually("the first passes", || run(cluster, "operator-1", &line).status.success());
     // The coordinator submits the second.
     cluster.start_coordinator();
     cluster.wait_until_serving();
-    until("the first is found", || advice(cluster, "dropped").concat().contains(&first[..8]));
+    eventually("the first is found", || advice(cluster, "dropped").concat().contains(&first[..8]));
     assert_eq!(advice(cluster, "dropped").len(), 1);
 }

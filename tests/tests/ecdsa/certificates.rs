@@ -5,6 +5,7 @@ use quorate_tests::Cluster;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn openssl_and_webpki_accept_a_quorums_chain() {
     if !is_installed("openssl") {
         return;

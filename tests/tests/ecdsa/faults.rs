@@ -10,6 +10,7 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 use tokio::{sync::watch, task::JoinSet};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn signing_survives_reshares_restarts_and_dead_nodes() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     run(
@@ -53,6 +54,7 @@ async fn signing_survives_reshares_restarts_and_dead_nodes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn lying_signer_is_left_out_and_named() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     run(&cluster, "operator key create wallet --suite ecdsa-secp256k1");

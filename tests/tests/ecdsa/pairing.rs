@@ -1,10 +1,11 @@
 //! Pairs that the coordinator makes before anybody signs.
 
 use super::{fails, run};
-use crate::holders::{configure, metric, wait_for};
-use quorate_tests::{Cluster, reserved_address};
+use crate::holders::{configure, metric};
+use quorate_tests::{Cluster, eventually, reserved_address};
 
 #[test]
+#[ignore = "ci"]
 fn signers_pair_unasked_and_sign_without_presignatures() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let metrics = reserved_address();
@@ -21,10 +22,10 @@ fn signers_pair_unasked_and_sign_without_presignatures() {
     // Each of these has the node drop its pairs.
     for order in ["key create root --suite ecdsa-p256", "share refresh root"] {
         run(&cluster, &format!("operator {order}"));
-        wait_for(order, || pairs() == Some(2));
+        eventually(order, || pairs() == Some(2));
     }
     restart(&mut cluster);
-    wait_for("pairs after a restart", || pairs() == Some(2));
+    eventually("pairs after a restart", || pairs() == Some(2));
 
     // A new cluster refuses the first engine before any key demands that.
     run(&cluster, "client key show root | grep 'nodes refuse the first ECDSA engine'");

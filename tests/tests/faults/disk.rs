@@ -11,6 +11,7 @@ use std::{
 };
 
 #[test]
+#[ignore = "ci"]
 fn failed_sync_stops_the_node_and_loses_nothing() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let fault = Fault::none_yet();
@@ -61,6 +62,7 @@ fn failed_sync_stops_the_node_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn failed_write_stops_node_until_space_returns() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let fault = Fault::none_yet();
@@ -117,6 +119,7 @@ fn fill(file: &Path, mebibytes: u32) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn full_disk_suspends_node_until_space_returns() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.stop(1);

@@ -71,6 +71,7 @@ fn with_one_to_starve() -> (Cluster, Vec<u8>) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn node_short_of_threads_serves_or_explains() {
     let (mut cluster, sealed) = with_one_to_starve();
     let fault = Fault::none_yet();
@@ -106,6 +107,7 @@ fn node_short_of_threads_serves_or_explains() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn node_short_of_memory_serves_or_explains() {
     let (mut cluster, sealed) = with_one_to_starve();
     let mut ended = 0;
@@ -172,6 +174,7 @@ fn limit(pid: Pid, what: Resource, to: u64) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn node_short_of_descriptors_stops_and_recovers() {
     let (mut cluster, sealed) = with_one_to_starve();
     for few in [64, 12, 8, 5] {

@@ -5,6 +5,7 @@ use quorate_tests::{Cluster, binary};
 use std::{os::unix::process::ExitStatusExt, process::Command};
 
 #[test]
+#[ignore = "ci"]
 fn panic_ends_one_process_but_not_the_cluster() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let fault = Fault::none_yet();

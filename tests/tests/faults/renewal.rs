@@ -27,6 +27,7 @@ use std::{
 const KILLED: Option<i32> = Some(9);
 
 #[test]
+#[ignore = "ci"]
 fn home_survives_a_kill_at_every_write() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("k");
@@ -165,7 +166,7 @@ enum Victim {
 /// Renews node 1 again and again, each time with a later kill. `QUORATE_KILL_ONLY` selects victims by a
 /// part of their names, such as `Node`.
 #[test]
-#[ignore = "takes a renewal for each kill"]
+#[ignore = "long: takes a renewal for each kill"]
 fn renewal_survives_a_kill_of_any_party() {
     let only = std::env::var("QUORATE_KILL_ONLY").unwrap_or_default();
     let victims = [Victim::Signer(ALICE), Victim::Signer(BOB), Victim::Coordinator];

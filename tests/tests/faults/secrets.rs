@@ -19,6 +19,7 @@ fn unprivileged(command: &str) -> Command {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_dies_or_runs_shows_no_secret() {
     let mut cluster = Cluster::of(3).threshold(2).trace_coordinator().start();
     cluster.key("demo");

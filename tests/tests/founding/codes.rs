@@ -35,6 +35,7 @@ const OPERATORS: [&str; 2] = ["alice", "bob"];
 const UNVERIFIED: i32 = 5;
 
 #[test]
+#[ignore = "ci"]
 fn swapped_card_is_caught_before_any_signature() {
     let mut founding = Founding::begin();
     let init = format!("init --home home --name {RELAY} --endpoint {}", founding.relay);
@@ -69,6 +70,7 @@ fn swapped_card_is_caught_before_any_signature() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn used_invitation_and_wrong_code_admit_nobody() {
     let mut founding = Founding::begin();
     [RELAY, "bob"].into_iter().chain(NODES).for_each(|guest| founding.join(guest));
@@ -98,6 +100,7 @@ fn used_invitation_and_wrong_code_admit_nobody() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn expired_invitation_makes_no_key() {
     let mut founding = Founding::begin();
     for guest in ["bob", RELAY, "node-1"] {

@@ -24,6 +24,7 @@ fn changes(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn gains_wait_and_losses_act_at_once() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     let names = ["a", "b", "c", "d", "e"];
@@ -36,7 +37,7 @@ fn gains_wait_and_losses_act_at_once() {
 
     // Client a moves to another group, and has its key all the way.
     assert_exit(&apply(cluster, &text(head, "2d", ["h b c d", "b c d"], ["", "a"])), 8);
-    until("the plan is done", || {
+    eventually("the plan is done", || {
         assert!(opens(cluster, "a", &x));
         let resumed = run(cluster, "operator-3", "--strict apply FILE --yes");
         assert!(matches!(resumed.status.code(), Some(0 | 8)), "{}", stderr(&resumed));

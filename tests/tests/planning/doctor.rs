@@ -51,6 +51,7 @@ fn unprotected_cluster_is_not_safe(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn doctor_names_risks_and_readers_only_read() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     unprotected_cluster_is_not_safe(cluster);
@@ -61,7 +62,7 @@ fn doctor_names_risks_and_readers_only_read() {
     let key = "[keys.k]\nthreshold = 2\nclients = [\"app\"]\n";
     let text = [rules, accept, key, &clients(cluster, &["ci", "app"]), &backup(cluster)].concat();
     ok(&apply(cluster, &text));
-    until("the key is backed up", || {
+    eventually("the key is backed up", || {
         run(cluster, "operator-1", "doctor FILE --check").status.success()
     });
     let report = json(&run(cluster, "ci", "--output json doctor FILE --check"));
@@ -91,5 +92,7 @@ fn doctor_names_risks_and_readers_only_read() {
     write(cluster, &text);
     assert_exit(&run(cluster, "app", "doctor FILE --check"), 3);
     ok(&apply(cluster, &text.replace("readers = [\"ci\"]", "readers = []")));
-    until("the reader is one no more", || run(cluster, "ci", "plan FILE").status.code() == Some(3));
+    eventually("the reader is one no more", || {
+        run(cluster, "ci", "plan FILE").status.code() == Some(3)
+    });
 }

@@ -28,6 +28,7 @@ const MISTAKES: [(&str, &str); 20] = [
 ];
 
 #[test]
+#[ignore = "ci"]
 fn mistakes_get_their_line_and_a_suggestion() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     let head = clients(cluster, &["shop"]) + "[groups.billing]\n";

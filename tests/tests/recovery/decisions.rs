@@ -5,8 +5,8 @@ use super::{
     runbook::{admit_leaver, order},
     wipe_servers,
 };
-use crate::holders::{assert_has, ends, wait_for};
-use quorate_tests::{Cluster, ok, stderr};
+use crate::holders::{assert_has, ends};
+use quorate_tests::{Cluster, eventually, ok, stderr};
 use std::fs;
 
 const ALICE: &str = "operator-1";
@@ -14,6 +14,7 @@ const BOB: &str = "operator-2";
 const REFUSED: i32 = 3;
 
 #[test]
+#[ignore = "ci"]
 fn restore_keeps_exactly_what_was_in_effect() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let [files, vetoed, living, frozen] = ["files", "vetoed", "living", "frozen"].map(|key| {
@@ -91,7 +92,7 @@ fn delete_namesake(cluster: &Cluster) -> String {
     ok(&quorate(cluster, ALICE, &format!("order sign {stale} --yes")));
     ok(&quorate(cluster, ALICE, "freeze key reused --reason leak"));
     order(cluster, "key schedule-deletion reused --after 2s --yes");
-    wait_for("the deletion", || {
+    eventually("the deletion", || {
         !ok(&quorate(cluster, ALICE, "key list")).contains("pending-deletion")
     });
     stale

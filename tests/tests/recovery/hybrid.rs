@@ -3,8 +3,8 @@
 use super::{
     PLAINTEXT, RESTORE_ALONE, Reader, appoint_custodians, assert_opens, file, quorate, wipe_servers,
 };
-use crate::holders::{assert_has, ends, wait_for};
-use quorate_tests::{Cluster, json, ok};
+use crate::holders::{assert_has, ends};
+use quorate_tests::{Cluster, eventually, json, ok};
 use serde_json::json;
 
 const OPERATOR: &str = "operator-1";
@@ -12,6 +12,7 @@ const NO_QUORUM: i32 = 4;
 const ATTENTION: i32 = 6;
 
 #[test]
+#[ignore = "ci"]
 fn hybrid_keys_outlast_a_total_loss() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     let order = |cluster: &Cluster, line: &str| ok(&quorate(cluster, OPERATOR, line));
@@ -51,7 +52,7 @@ fn hybrid_keys_outlast_a_total_loss() {
 }
 
 fn wait_for_dealers(cluster: &Cluster, dealers: usize) {
-    wait_for("the backup", || {
+    eventually("the backup", || {
         let fetch = format!("backup fetch {}", file(cluster, "backup"));
         let report = quorate(cluster, OPERATOR, &fetch).stdout;
         String::from_utf8_lossy(&report).contains(&format!("from {dealers} dealers"))

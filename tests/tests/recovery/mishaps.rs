@@ -6,6 +6,7 @@ use quorate_tests::{Cluster, ok, stderr};
 use std::fs;
 
 #[test]
+#[ignore = "ci"]
 fn start_from_old_copies_loses_no_key() {
     let (mut cluster, ciphertext) = cluster_with_data(3, 2);
     copy_while_stopped(&mut cluster, &[1, 2], "copy");
@@ -28,6 +29,7 @@ fn start_from_old_copies_loses_no_key() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn cold_backup_behind_the_pins_comes_back() {
     let (mut cluster, ciphertext) = cluster_with_data(3, 2);
     while_stopped(&mut cluster, |cluster, home| copy(cluster, home, &format!("{home}.cold")));
@@ -51,6 +53,7 @@ fn cold_backup_behind_the_pins_comes_back() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn three_cold_disks_return_without_a_coordinator() {
     let (mut cluster, ciphertext) = cluster_with_data(5, 3);
     copy_while_stopped(&mut cluster, &[3, 4, 5], "cold");

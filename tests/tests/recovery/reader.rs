@@ -5,9 +5,9 @@ use super::{
     desk,
     route::{Route, line},
 };
-use crate::{deployment::Step, holders::wait_for};
+use crate::deployment::Step;
 use quorate_client::Home;
-use quorate_tests::{Cluster, binary, stderr};
+use quorate_tests::{Cluster, binary, eventually, stderr};
 use quorate_types::{NodeEntry, Roster};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -180,7 +180,7 @@ impl<'a> Reader<'a> {
             (Party::Node(index), "start quorate-node") => {
                 assert!(!self.cluster.is_started(*index), "the old node {index} still runs");
                 self.cluster.start_node(*index);
-                wait_for("a node's start", || self.cluster.is_healthy(*index));
+                eventually("a node's start", || self.cluster.is_healthy(*index));
             }
             (Party::Node(_), "restart quorate-node") => {
                 self.systemctl(party, "stop quorate-node");
@@ -189,7 +189,7 @@ impl<'a> Reader<'a> {
             (Party::Coordinator, "start quorate-coordinator") => {
                 self.cluster.start_coordinator();
                 let address = self.coordinator_address();
-                wait_for("the coordinator's start", || TcpStream::connect(&address).is_ok());
+                eventually("the coordinator's start", || TcpStream::connect(&address).is_ok());
             }
             _ => panic!("the test does not know `systemctl {arguments}`"),
         }

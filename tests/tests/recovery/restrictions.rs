@@ -1,8 +1,8 @@
 //! Freezes, rules and mandates that a recovery must not drop unseen.
 
 use super::{quorate, runbook::order};
-use crate::holders::{assert_has, wait_for};
-use quorate_tests::{Cluster, ok};
+use crate::holders::assert_has;
+use quorate_tests::{Cluster, eventually, ok};
 use std::fs;
 
 /// Creates the key `vault` with an approval rule, a cooling-off, and a freeze. Returns the freeze.
@@ -23,7 +23,7 @@ pub(super) fn restrict(cluster: &Cluster) -> String {
 /// Gives a mandate, and waits until the coordinator has copied it without being asked.
 pub(super) fn back_up_mandate(cluster: &Cluster) {
     order(cluster, "mandate give shop/ --client client --quota 5");
-    wait_for("the mandate in the backup", || {
+    eventually("the mandate in the backup", || {
         let files = fs::read_dir(cluster.home("coordinator/backup/state")).unwrap();
         let mut contents = files.filter_map(|file| fs::read(file.ok()?.path()).ok());
         contents.any(|bytes| bytes.windows(5).any(|window| window == b"shop/"))

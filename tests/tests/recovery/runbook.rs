@@ -42,6 +42,7 @@ fn every_command_is_on_some_route() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn one_lost_disk_needs_no_recovery() {
     let (mut cluster, ciphertext) = cluster_with_data();
     cluster.kill(3);
@@ -65,6 +66,7 @@ fn one_lost_disk_needs_no_recovery() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn bad_release_needs_only_a_restart() {
     let (mut cluster, ciphertext) = cluster_with_data();
     (1..=5).for_each(|node| cluster.kill(node));
@@ -75,6 +77,7 @@ fn bad_release_needs_only_a_restart() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn older_copies_replace_three_lost_disks() {
     let (mut cluster, ciphertext) = cluster_with_data();
     restrictions::restrict(&cluster);
@@ -135,6 +138,7 @@ fn older_copies_replace_three_lost_disks() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn hot_snapshots_bring_back_no_revoked_client() {
     let (mut cluster, ciphertext) = cluster_with_data();
     admit_leaver(&cluster, &ciphertext);
@@ -170,6 +174,7 @@ fn hot_snapshots_bring_back_no_revoked_client() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn paper_and_backup_outlast_ransomware() {
     let (mut cluster, first) = cluster_with_data();
     admit_leaver(&cluster, &first);

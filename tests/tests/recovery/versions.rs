@@ -3,12 +3,13 @@
 use super::{
     PLAINTEXT, RESTORE_ALONE, Reader, appoint_custodians, assert_opens, file, quorate, wipe_servers,
 };
-use crate::holders::{assert_has, wait_for};
-use quorate_tests::{Cluster, ok};
+use crate::holders::assert_has;
+use quorate_tests::{Cluster, eventually, ok};
 
 const OPERATOR: &str = "operator-1";
 
 #[test]
+#[ignore = "ci"]
 fn destroyed_version_is_missed_by_nothing_and_stays_out() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let order = |cluster: &Cluster, line: &str| ok(&quorate(cluster, OPERATOR, line));
@@ -23,7 +24,7 @@ fn destroyed_version_is_missed_by_nothing_and_stays_out() {
     ok(&asked);
     assert_has(&String::from_utf8_lossy(&asked.stderr), "no deletion reaches a backup");
     assert!(!String::from_utf8_lossy(&asked.stderr).contains("age recipient"), "it wraps");
-    wait_for("the receipts", || {
+    eventually("the receipts", || {
         order(&cluster, "key show data").matches("(signed receipt)").count() == 3
     });
 

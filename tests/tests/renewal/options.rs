@@ -8,6 +8,7 @@ use std::{
 };
 
 #[test]
+#[ignore = "ci"]
 fn old_cards_and_unmoved_keys_need_consent() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("j");

@@ -14,7 +14,7 @@ const PAIRS: usize = 2000;
 /// Decrypts in turns in a cluster with a long board and in one without. The second runs the programs in
 /// `QUORATE_OLD_BINARIES` if that is set, which log no digests either.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn checked_decryption_is_compared_with_a_plain_one() {
     let checked = Cluster::of(5).threshold(3).start();
     let plain = match std::env::var_os("QUORATE_OLD_BINARIES") {

@@ -1,8 +1,8 @@
 //! Measures daily work in a small cluster and in one with many keys, without and with a long history.
 
-use super::{megabytes, seeded, setting, wait_for};
+use super::{megabytes, seeded, setting};
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, eventually, ok};
 use std::time::{Duration, Instant};
 
 const CLIENTS: u8 = 200;
@@ -44,9 +44,9 @@ fn catch_up(cluster: &mut Cluster, pass: usize) -> Duration {
         run(cluster, &format!("client revoke app-1{pass}{round}"));
     }
     cluster.start_node(3);
-    wait_for("the node listens", || cluster.is_healthy(3));
+    eventually("the node listens", || cluster.is_healthy(3));
     let begun = Instant::now();
-    wait_for("the node serves", || cluster.is_serving(3));
+    eventually("the node serves", || cluster.is_serving(3));
     begun.elapsed()
 }
 
@@ -79,7 +79,7 @@ fn compare(clusters: &mut [Cluster; 2], pass: usize) {
 ///
 /// `QUORATE_KEYS` and `QUORATE_REFRESHES` set the size and the history.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn daily_commands_in_a_large_cluster() {
     let mut clusters = [50, setting("QUORATE_KEYS", 10_000)].map(with_clients);
     compare(&mut clusters, 0);

@@ -12,7 +12,7 @@ const AT_ONCE: u64 = 64;
 ///
 /// Prints two ratios from one run. `QUORATE_KEYS` sets the size.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn mandated_creation_keeps_up_with_refresh() {
     let keys = setting("QUORATE_KEYS", 1000);
     let cluster = Cluster::of(5).threshold(3).start();

@@ -1,7 +1,7 @@
 //! Measures how a gateway with many keys follows changes, and what it costs while nothing changes.
 
-use super::{megabytes, seeded, setting, wait_for};
-use quorate_tests::{Cluster, binary, ok};
+use super::{megabytes, seeded, setting};
+use quorate_tests::{Cluster, binary, eventually, ok};
 use rustix::process::Pid;
 use std::{
     io::{Read, Write},
@@ -22,7 +22,7 @@ impl Gateway {
         let mut command = Command::new(binary("quorate-gateway"));
         command.args(["api", "--home"]).arg(cluster.home("client")).arg("--socket").arg(&socket);
         let gateway = Self { process: command.spawn().unwrap(), socket };
-        wait_for("the gateway listens", || UnixStream::connect(&gateway.socket).is_ok());
+        eventually("the gateway listens", || UnixStream::connect(&gateway.socket).is_ok());
         gateway
     }
 
@@ -45,7 +45,7 @@ impl Gateway {
     fn lag(&self, cluster: &Cluster, number: u64) -> Duration {
         ok(&cluster.operator(&["key", "disable", &format!("k{number:07}")]));
         let begun = Instant::now();
-        wait_for("the key is refused", || self.encrypt(number).contains("disabled"));
+        eventually("the key is refused", || self.encrypt(number).contains("disabled"));
         begun.elapsed()
     }
 }
@@ -66,7 +66,7 @@ fn written(process: Pid) -> u64 {
 ///
 /// `QUORATE_KEYS` sets the size.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn news_of_many_keys() {
     let keys = setting("QUORATE_KEYS", 10_000);
     let mut cluster = seeded(keys);
@@ -88,7 +88,7 @@ fn news_of_many_keys() {
     let nodes = u16::try_from(setting("QUORATE_NODES", 5)).unwrap();
     (1..=nodes).for_each(|node| assert!(cluster.stop(node).success()));
     (1..=nodes).for_each(|node| cluster.start_node(node));
-    (1..=nodes).for_each(|node| wait_for("a node serves", || cluster.is_serving(node)));
+    (1..=nodes).for_each(|node| eventually("a node serves", || cluster.is_serving(node)));
     println!("after a restart of all nodes: {:.1?}", gateway.lag(&cluster, 2));
     let memory = megabytes(Pid::from_child(&gateway.process), "VmRSS");
     println!("the gateway's memory: {memory} MiB");

@@ -10,7 +10,7 @@ const ROUNDS: usize = 9;
 ///
 /// `QUORATE_KEYS` sets the size. The commands take turns, so that other load hits both alike.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn plan_of_many_keys_against_their_list() {
     let keys = setting("QUORATE_KEYS", 1000);
     let cluster = seeded(keys);

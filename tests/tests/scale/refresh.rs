@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 ///
 /// Prints the rate of each tenth. The command is killed after the third. `QUORATE_KEYS` sets the size.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn long_refresh_keeps_its_rate_and_resumes() {
     let keys = setting("QUORATE_KEYS", 100_000);
     let mut cluster = seeded(keys);

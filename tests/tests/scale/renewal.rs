@@ -7,7 +7,7 @@ use std::{fs, time::Instant};
 
 /// `cargo build --release && cargo test --release -p quorate-tests scale::renewal -- --ignored --nocapture`
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn renews_a_node_with_many_keys() {
     let keys = setting("QUORATE_KEYS", 1000);
     let cluster = seeded(keys);

@@ -13,7 +13,7 @@ use std::{
 ///
 /// Prints the time of each command, and its ratio to the refresh. `QUORATE_KEYS` sets the size.
 #[test]
-#[ignore = "measures; run in release on an idle machine"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn long_restore_is_compared_with_a_refresh() {
     let keys = setting("QUORATE_KEYS", 10_000);
     let mut cluster = seeded(keys);

@@ -1,10 +1,10 @@
 //! A witness outside the cluster, which follows C2SP tlog-witness.
 
-use super::{eventually, forger, start, verify};
+use super::{forger, start, verify};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_audit::{LogCheckpoint, Note, TreeHead, VerifierKey, verify_consistency};
 use quorate_crypto::IdentityKey;
-use quorate_tests::Cluster;
+use quorate_tests::{Cluster, eventually};
 use quorate_witness::NodeLog;
 use std::{
     collections::HashMap,
@@ -14,6 +14,7 @@ use std::{
 };
 
 #[test]
+#[ignore = "ci"]
 fn outside_witness_notices_when_all_nodes_rewind() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let logs = NodeLog::all(&forger::rosters(&cluster));
@@ -38,7 +39,7 @@ fn outside_witness_notices_when_all_nodes_rewind() {
     std::fs::write(cluster.home("coordinator/witnesses.toml"), list(SEED)).unwrap();
     cluster.start_coordinator();
     cluster.wait_until_serving();
-    eventually(|| witness.heads.lock().unwrap().len() == 2);
+    eventually("the witness has two heads", || witness.heads.lock().unwrap().len() == 2);
     cluster.key("demo");
 
     std::fs::write(cluster.home("operator-1/witnesses.toml"), list(SEED + 1)).unwrap();

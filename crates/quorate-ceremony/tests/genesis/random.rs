@@ -15,6 +15,7 @@ const SEEDS: u64 = 150;
 const EVENTS: usize = 400;
 
 #[test]
+#[ignore = "ci"]
 fn disorder_never_gives_one_version_two_keys() {
     let number = |name: &str| std::env::var(name).ok().map(|s| s.parse::<u64>().unwrap());
     if let Some(seed) = number("QUORATE_SEED") {

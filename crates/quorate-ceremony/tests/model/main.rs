@@ -57,6 +57,7 @@ fn once(n: usize, t: usize, q: usize, numbers: u64) -> Config {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_member_signs() {
     holds("2 of 3", twice(3, 2, 3, 1, 1));
     holds("2 of 3, a liar, two numbers", twice(3, 2, 3, 2, 1).liars(&[3]));
@@ -78,6 +79,7 @@ fn a_member_may_be_away() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_committee_changes() {
     let replaced = Config::born(3, 2, 3).order(&[2, 3, 4], 2, 3, 1).order(&[1, 2, 3], 2, 3, 1);
     holds("2 of 3, one replaced, and back", replaced);

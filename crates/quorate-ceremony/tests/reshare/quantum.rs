@@ -212,6 +212,7 @@ fn opens(is_hybrid: bool, seized: &[u16]) -> [bool; 2] {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_curve_secret_opens_hybrid_data_only_with_t_seats() {
     assert_eq!(opens(false, &[]), [true; 2]);
     assert_eq!(opens(true, &[2, 4]), [false; 2]);

@@ -124,6 +124,7 @@ fn with_liar(place: impl Fn(usize) -> usize) -> Vec<(u16, Blame)> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn lying_dealer_of_pieces_is_named_and_excluded() {
     // The annex ends the dealing, and begins with the remainder.
     let shape = rsa::Dealing::annex_shape(&RSA.public(), rsa::Layout::new(2, 5).unwrap());

@@ -168,6 +168,7 @@ fn assert_forges(parent: &Sharing, dealt: &[(rsa::Dealing, Vec<Pieces>)], world:
 }
 
 #[test]
+#[ignore = "ci"]
 fn without_renewal_old_copies_add_up_to_the_key() {
     for scene in Scene::of_each_scheme() {
         let mut scene = scene.copy_all_and_refresh();
@@ -200,6 +201,7 @@ fn without_renewal_old_copies_add_up_to_the_key() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_renewal_after_each_copy_leaves_nothing() {
     for mut scene in Scene::of_each_scheme() {
         let (first, mut lures) = (scene.key.newest.clone(), Vec::new());

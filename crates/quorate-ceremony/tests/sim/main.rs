@@ -45,6 +45,7 @@ const SCHEDULES: u64 = 24;
 const CURVES: u64 = 12;
 
 #[test]
+#[ignore = "ci"]
 fn no_disorder_breaks_an_invariant() {
     let number = |name: &str| std::env::var(name).ok().map(|s| s.parse::<u64>().unwrap());
     if let Some(seed) = number("QUORATE_SEED") {
@@ -105,6 +106,7 @@ fn clusters_whose_key_signs_are_among_the_seeds() {
 /// The simulation with imported keys. The owner deals whenever it is asked, and its dealing is
 /// lost, repeated and delayed like any message.
 #[test]
+#[ignore = "ci"]
 fn imported_keys_live_by_the_same_rules() {
     let mut seen = Seen::default();
     for seed in 0..IMPORTS {
@@ -120,6 +122,7 @@ fn imported_keys_live_by_the_same_rules() {
 
 /// The simulation of a key's next version, ordered both manually and by a schedule.
 #[test]
+#[ignore = "ci"]
 fn scheduled_versions_keep_the_invariants() {
     let (mut seen, mut by_schedule) = (Seen::default(), 0);
     for seed in 0..SCHEDULES {
@@ -138,6 +141,7 @@ fn scheduled_versions_keep_the_invariants() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn ecdsa_keys_keep_the_invariants() {
     let mut seen = Seen::default();
     for seed in 0..std::env::var("QUORATE_SEEDS").map_or(CURVES, |seeds| seeds.parse().unwrap()) {
@@ -152,6 +156,7 @@ fn ecdsa_keys_keep_the_invariants() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_seed_runs_twice_the_same() {
     let once = |seed| {
         let mut sim = Sim::new(seed);

@@ -74,6 +74,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "ci"]
     fn every_example_parses_without_a_warning() {
         for call in EXAMPLES.lines().filter_map(invocation) {
             let line =

@@ -100,7 +100,7 @@ impl Ordering<'_> {
             return State::Unproven;
         };
         let hash = posted.posting.hash();
-        // Nodes count a wait also for a mandate that only narrows, and so acts at once.
+        // Nodes up to 0.1.2 state a wait also for a mandate that only narrows, and so acts at once.
         if section == Section::Mandates && cooling.order(&hash).is_some() {
             let listed = Box::pin(self.operator.client().mandates()).await.unwrap_or_default();
             if listed.iter().any(|m| m.order == hash && m.stage == MandateStage::InForce) {

@@ -48,6 +48,7 @@ fn indices(nodes: &[NodeRef]) -> Vec<usize> {
 }
 
 #[tokio::test]
+#[ignore = "ci"]
 async fn lying_nodes_end_no_call() {
     let scene = Scene::new().await;
     for operation in OPERATIONS {

@@ -637,6 +637,7 @@ async fn finished_ceremony_needs_a_record() {
 }
 
 #[tokio::test]
+#[ignore = "ci"]
 async fn lists_tolerate_only_so_many_empty_pages() {
     let fake = served(120).await;
     let (_dir, operator) = operator(&fake, &Via::Coordinators).unwrap();

@@ -54,6 +54,7 @@ async fn every_quorum_signs_one_message_or_many() {
 }
 
 #[tokio::test]
+#[ignore = "ci"]
 async fn a_batch_of_a_thousand_is_signed() {
     let (_, _, client) = client();
     let messages: Vec<Vec<u8>> = (0..1030_u16).map(|i| i.to_be_bytes().to_vec()).collect();

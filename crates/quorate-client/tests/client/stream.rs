@@ -238,7 +238,7 @@ async fn failing_or_panicking_reader_causes_an_error() {
 /// Needs 3 GiB of disk and an optimised build:
 /// `cargo test --release -p quorate-client --test client -- --ignored --nocapture gibibyte`
 #[tokio::test]
-#[ignore = "1 GiB; meaningful only in release and alone in its process"]
+#[ignore = "tool: 1 GiB; meaningful only in release and alone in its process"]
 async fn gibibyte_streams_fast_in_constant_memory() {
     // "Raw" is the cipher's speed on cached data. The stream alone and a plain file copy are
     // measured too, because no stream of files can be faster than the copy.

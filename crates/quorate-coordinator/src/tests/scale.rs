@@ -27,13 +27,14 @@ use std::{
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci"]
 async fn placed_keys_are_spread_listed_and_reached() {
     simulate(16, 600).await;
 }
 
 /// `cargo test --release -p quorate-coordinator --lib million -- --ignored --nocapture`
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 async fn million_keys_are_spread_listed_and_reached() {
     simulate(128, 1_000_000).await;
 }

@@ -111,7 +111,7 @@ fn file() -> String {
 }
 
 #[test]
-#[ignore = "writes the file"]
+#[ignore = "tool: writes the file"]
 fn generate() {
     std::fs::write(FILE, file()).unwrap();
 }

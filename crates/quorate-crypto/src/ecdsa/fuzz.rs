@@ -165,6 +165,7 @@ mod tests {
 
     /// `QUORATE_FUZZ_INPUTS` sets the number of random inputs.
     #[test]
+    #[ignore = "ci"]
     fn edited_letters_never_sign_or_frame() {
         seeds().take(8).for_each(|seed| letters(&seed));
         letters(&[BY_SENDER | SECP256K1 | PRESIGN | 3]);

@@ -145,7 +145,7 @@ fn signatures_of_random_sets_verify_strictly_anywhere() {
 }
 
 #[test]
-#[ignore = "some minutes: ten thousand signatures"]
+#[ignore = "long: some minutes: ten thousand signatures"]
 fn ten_thousand_signatures_verify_strictly_anywhere() {
     many(10_000, 1);
 }

@@ -158,7 +158,7 @@ fn the_dealing_over_edwards25519_is_the_stored_one() {
 }
 
 #[test]
-#[ignore = "writes the dealing of docs/protocol/vectors/frost.json"]
+#[ignore = "tool: writes the dealing of docs/protocol/vectors/frost.json"]
 fn write_the_dealing() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/protocol/vectors/frost.json");
     let mut file = stored();

@@ -264,7 +264,7 @@ fn file() -> String {
 }
 
 #[test]
-#[ignore = "writes docs/protocol/vectors/voprf.json"]
+#[ignore = "tool: writes docs/protocol/vectors/voprf.json"]
 fn write_the_file() {
     fs::write(FILE, file()).unwrap();
 }

@@ -76,7 +76,7 @@ fn file() -> String {
 }
 
 #[test]
-#[ignore = "writes docs/protocol/vectors/wrap.json"]
+#[ignore = "tool: writes docs/protocol/vectors/wrap.json"]
 fn write_the_file() {
     fs::write(FILE, file()).unwrap();
 }

@@ -48,13 +48,14 @@ fn wycheproof(bits: usize) -> [usize; 2] {
 }
 
 #[test]
+#[ignore = "ci"]
 fn wycheproof_oaep_cases_of_2048_bits_pass() {
     let counts = wycheproof(2048);
     assert!(counts[0] > 130 && counts[1] > 130, "{counts:?}");
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: takes a minute"]
 fn wycheproof_oaep_cases_of_every_size_pass() {
     let counts = wycheproof(4096);
     println!("{} cases were refused, and {} opened", counts[0], counts[1]);

@@ -61,6 +61,7 @@ fn openssl_verifies_every_padding_hash_and_salt() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn openssl_agrees_on_its_own_keys_of_every_size() {
     // With 2,049 bits, the encoding of PSS is a byte shorter than the modulus.
     for (bits, exponent) in [(2049, 3), (3072, 65537), (4096, 65537)] {
@@ -115,7 +116,7 @@ fn exchange_ciphertexts(committee: &Committee, private: &[u8], hashes: &[OaepHas
 }
 
 #[test]
-#[ignore = "takes many minutes; QUORATE_SIGNATURES sets its size"]
+#[ignore = "long: takes many minutes; QUORATE_SIGNATURES sets its size"]
 fn openssl_verifies_ten_thousand_of_each_padding() {
     let count = env::var("QUORATE_SIGNATURES").map_or(10_000, |text| text.parse().unwrap());
     verify_many(&Committee::deal(&KEY, layout(3, 5)), count);

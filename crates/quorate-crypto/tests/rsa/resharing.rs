@@ -32,12 +32,13 @@ fn reshare_many(count: usize, layouts: &[(usize, usize)]) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn pieces_keep_their_size_between_layouts() {
     reshare_many(7, &[(2, 3), (4, 7), (7, 7), (3, 5), (1, 2), (2, 2), (2, 2)]);
 }
 
 #[test]
-#[ignore = "takes many minutes; QUORATE_RESHARES sets its size"]
+#[ignore = "long: takes many minutes; QUORATE_RESHARES sets its size"]
 fn pieces_keep_their_size_in_a_thousand_reshares() {
     let count = env::var("QUORATE_RESHARES").map_or(1_000, |text| text.parse().unwrap());
     reshare_many(count, &[(2, 3), (3, 5), (3, 5), (2, 3), (2, 3), (4, 7), (2, 3), (3, 3)]);

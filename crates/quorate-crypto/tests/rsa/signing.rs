@@ -5,6 +5,7 @@ use quorate_crypto::rsa::{self, Hash, Item, Message, MessageError, Padding, Shar
 use rand::rng;
 
 #[test]
+#[ignore = "ci"]
 fn every_quorum_signs() {
     for (t, n) in [(1, 1), (1, 3), (2, 2), (2, 3), (3, 5), (4, 7), (7, 7)] {
         let committee = Committee::deal(&KEY, layout(t, n));

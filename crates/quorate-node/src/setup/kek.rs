@@ -290,6 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "ci"]
     fn passphrase_opens_in_every_encoding() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("passphrase");

@@ -61,6 +61,7 @@ fn run_all(seeds: impl Iterator<Item = u64>, time: Duration) -> Met {
 }
 
 #[test]
+#[ignore = "ci"]
 fn whole_nodes_in_disorder_break_no_rule() {
     if let Some(seed) = number("QUORATE_SEED") {
         let (met, end) = run(seed);
@@ -77,13 +78,14 @@ fn whole_nodes_in_disorder_break_no_rule() {
 
 /// `QUORATE_SIM_SECONDS` seconds of seeds from `QUORATE_FIRST` on: `just soak-nodes`.
 #[test]
-#[ignore = "runs as long as it is told"]
+#[ignore = "tool: runs as long as it is told"]
 fn soak() {
     let first = number("QUORATE_FIRST").unwrap_or(1000);
     run_all(first.., Duration::from_secs(number("QUORATE_SIM_SECONDS").unwrap_or(60)));
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_seed_repeats_byte_for_byte() {
     let once = |seed| run(seed).1.unwrap();
     assert_eq!(once(3), once(3));

@@ -245,7 +245,7 @@ async fn health_is_not_serving_in_quarantine() {
 
 /// `cargo test --release -p quorate-node --test node -- --ignored latency --nocapture`
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 async fn latency_of_one_decryption() {
     const ROUNDS: usize = 2000;
     let laid = Laid::out();

@@ -60,6 +60,7 @@ fn new_key(node: u8) -> OpeningKey {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rsa_pieces_come_back_from_disks_and_custodians() {
     let mut world = World::new();
     let (root, generation) = (world.import_rsa("root"), world.order_backups(1));
@@ -96,6 +97,7 @@ fn a_check_covers_the_rsa_pieces() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn liars_do_not_lose_an_rsa_key() {
     let mut world = World::new();
     let (root, generation) = (world.import_rsa("root"), world.order_backups(1));

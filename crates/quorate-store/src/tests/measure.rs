@@ -18,7 +18,7 @@ fn disk_home() -> tempfile::TempDir {
 }
 
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn how_long_commits_and_audit_appends_take() {
     let home = disk_home();
     let store = SledStore::create(&home.path().join("store"), opening()).unwrap();
@@ -53,7 +53,7 @@ fn how_long_commits_and_audit_appends_take() {
 }
 
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn how_long_10_000_keys_take_to_open() {
     let home = disk_home();
     let dir = home.path().join("store");
@@ -102,7 +102,7 @@ fn child_starts() {
 /// The first start reads the whole log, which has no closing records, as release 0.1.0 always does.
 /// The next ones read the newest segments.
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn how_long_million_log_entries_take_to_open() {
     let home = disk_home();
     let dir = home.path().join("store");
@@ -162,7 +162,7 @@ fn child_has_a_long_log() {
 
 /// Needs 4 GB of disk. `QUORATE_STORE_ENTRIES` sets another number of entries.
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "tool: a benchmark, for a release build on an idle machine"]
 fn ten_million_entries_append_start_and_search() {
     let entries: u64 =
         std::env::var("QUORATE_STORE_ENTRIES").map_or(10_000_000, |n| n.parse().unwrap());

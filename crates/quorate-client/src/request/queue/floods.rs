@@ -157,6 +157,7 @@ async fn flood(load: Load) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "ci"]
 async fn hundred_clients_are_served_evenly_and_refused_promptly() {
     flood(LOAD).await;
     flood(Load { has_batches: true, ..LOAD }).await;
@@ -164,6 +165,7 @@ async fn hundred_clients_are_served_evenly_and_refused_promptly() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "ci"]
 async fn flood_is_refused_although_no_coordinator_sees_it() {
     for (cores, cost) in [(1, 4), (3, 1)] {
         for first_call in [None, Some(millis(40))] {
@@ -173,6 +175,7 @@ async fn flood_is_refused_although_no_coordinator_sees_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "ci"]
 async fn flood_before_the_first_connection_is_refused_promptly() {
     for (cores, is_slow_before_admission) in [(3, false), (1, true)] {
         flood(Load { cores, connecting: millis(800), is_slow_before_admission, ..LOAD }).await;

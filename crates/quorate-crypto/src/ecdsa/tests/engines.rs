@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "ci"]
 fn one_earlier_signer_has_all_use_the_first_engine() {
     let mut quorum = Quorum::cold(Curve::Secp256k1, 3);
     quorum.signers[1] = quorum.signers[1].clone().earlier();
@@ -26,6 +27,7 @@ fn carrier_cannot_choose_the_first_engine() {
 
 /// Otherwise an honest signer's letters of one engine would be lies under the other.
 #[test]
+#[ignore = "ci"]
 fn liar_that_states_both_engines_frames_nobody() {
     let quorum = Quorum::warm(Curve::Secp256k1);
     let mut posing = quorum.clone();
@@ -49,6 +51,7 @@ fn signer_can_refuse_the_first_engine() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn first_engine_has_an_allowance_on_p256() {
     for quorum in Curve::ALL.map(Quorum::warm_v1) {
         assert!(quorum.victim().pairs.allow_first_engine((1 << 18) - 1));
@@ -60,6 +63,7 @@ fn first_engine_has_an_allowance_on_p256() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn allowance_counts_whole_batches_and_no_forged_hello() {
     let quorum = Quorum::warm_v1(Curve::P256);
     assert!(quorum.victim().pairs.allow_first_engine((1 << 18) - 2));

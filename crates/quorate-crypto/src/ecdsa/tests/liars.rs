@@ -30,6 +30,7 @@ fn signed_hello_without_a_key_is_blamed() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn changed_field_of_any_letter_names_the_liar() {
     let points =
         (0..4).flat_map(|point| [0, 32].map(|byte| MULTIPLICATION_LEN + 33 * point + byte));

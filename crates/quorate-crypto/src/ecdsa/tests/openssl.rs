@@ -4,7 +4,7 @@ use super::*;
 use std::{collections::BTreeSet, env, fs, path::Path, process::Command};
 
 #[test]
-#[ignore = "takes many minutes; QUORATE_SIGNATURES and QUORATE_THRESHOLD set its size"]
+#[ignore = "long: takes many minutes; QUORATE_SIGNATURES and QUORATE_THRESHOLD set its size"]
 fn openssl_verifies_threshold_signatures() {
     let count: usize = env::var("QUORATE_SIGNATURES").map_or(10_000, |text| text.parse().unwrap());
     let t: u16 = env::var("QUORATE_THRESHOLD").map_or(3, |text| text.parse().unwrap());

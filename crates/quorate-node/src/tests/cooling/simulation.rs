@@ -116,6 +116,7 @@ fn stages(core: &Core, order: Hash) -> Vec<Stage> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn no_wait_is_shortened_and_no_veto_hidden() {
     let (mut applied, mut stopped) = (0, 0);
     for seed in 0..24 {

@@ -58,6 +58,7 @@ struct Load {
 }
 
 #[test]
+#[ignore = "ci"]
 fn disorder_repeats_no_nonce_and_spoils_nothing() {
     use Upset::{Expiry, Refresh, Reshare, Restart, WrongClock};
     let first = number("QUORATE_SEED").unwrap_or(0);

@@ -185,6 +185,7 @@ fn run_all(seeds: impl Iterator<Item = u64>, time: Duration) -> Met {
 }
 
 #[test]
+#[ignore = "ci"]
 fn disasters_lose_no_recoverable_key() {
     if let Some(seed) = number("QUORATE_SEED") {
         run_all(seed..=seed, Duration::MAX);
@@ -205,7 +206,7 @@ fn a_disaster_repeats_byte_for_byte() {
 /// `QUORATE_SIM_SEEDS` seeds from `QUORATE_FIRST` on, for `QUORATE_SIM_SECONDS` at most:
 /// `just soak-disasters`.
 #[test]
-#[ignore = "runs as long as it is told"]
+#[ignore = "tool: runs as long as it is told"]
 fn soak_disasters() {
     let first = number("QUORATE_FIRST").unwrap_or(1000);
     let seeds = first..first + number("QUORATE_SIM_SEEDS").unwrap_or(1000);

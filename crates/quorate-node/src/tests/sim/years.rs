@@ -597,6 +597,7 @@ fn years_of_absence_lose_no_key() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn hostile_years_lose_no_key() {
     if let Some(seed) = number("QUORATE_SEED") {
         run_hostile(seed).1.unwrap();
@@ -612,7 +613,7 @@ fn hostile_years_lose_no_key() {
 
 /// `QUORATE_SIM_SEEDS` hostile seeds from `QUORATE_FIRST` on, for `QUORATE_SIM_SECONDS` at most.
 #[test]
-#[ignore = "runs as long as it is told"]
+#[ignore = "tool: runs as long as it is told"]
 fn soak_hostile_years() {
     let first = number("QUORATE_FIRST").unwrap_or(1000);
     let seeds = first..first + number("QUORATE_SIM_SEEDS").unwrap_or(1000);
@@ -622,7 +623,7 @@ fn soak_hostile_years() {
 
 /// `QUORATE_SIM_SECONDS` seconds of seeds from `QUORATE_FIRST` on.
 #[test]
-#[ignore = "runs as long as it is told"]
+#[ignore = "tool: runs as long as it is told"]
 fn soak_years() {
     let first = number("QUORATE_FIRST").unwrap_or(1000);
     run_all(run, first.., Duration::from_secs(number("QUORATE_SIM_SECONDS").unwrap_or(60)));
