@@ -16,6 +16,7 @@ use rand::{
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
+use std::collections::BTreeSet;
 
 pub(crate) struct Generator {
     rng: StdRng,
@@ -31,8 +32,8 @@ pub(crate) struct Generator {
     vetoed: Vec<Decision>,
 }
 
-#[derive(Clone, Copy)]
-enum Theme {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Theme {
     Versions,
     Moves,
     Exports,
@@ -48,6 +49,19 @@ enum Theme {
     Operators,
     Absences,
     Rescues,
+    // These have no weight: the seed's remainder turns them on.
+    Halts,
+    Plans,
+}
+
+impl Theme {
+    pub(crate) const ALL: [Self; THEMES + 2] = {
+        use Theme::*;
+        [
+            Versions, Moves, Exports, States, Grants, Groups, Freezes, CoolingOff, Approvals,
+            Mandates, Backups, Nodes, Operators, Absences, Rescues, Halts, Plans,
+        ]
+    };
 }
 
 const THEMES: usize = Theme::Rescues as usize + 1;
@@ -211,9 +225,48 @@ const WAYS: [(Way, u32); 5] = [
     (Step::Withdrawn, 1),
 ];
 
+/// Returns the themes whose central step a seed takes.
+pub(crate) fn themes(seed: u64, steps: u64) -> BTreeSet<Theme> {
+    let (mut generator, mut model) = (Generator::new(seed), Model::new());
+    let steps = (0..steps).map(|_| {
+        let step = generator.next(&model);
+        model.foresee(step);
+        step
+    });
+    steps.filter_map(theme).collect()
+}
+
+fn theme(step: Step) -> Option<Theme> {
+    use Decision::*;
+    Some(match step {
+        Step::Inbox(decision) | Step::File(decision) => match decision {
+            _ if decision.is_about_halt() => Theme::Halts,
+            Rotate(_) => Theme::Versions,
+            Move(..) | Drain(..) => Theme::Moves,
+            Export(_) => Theme::Exports,
+            Disable(_) | Delete(_) => Theme::States,
+            Grant(..) => Theme::Grants,
+            Join(_) => Theme::Groups,
+            Freeze(_) | FreezeAlone(_) => Theme::Freezes,
+            RequireApproval(..) => Theme::Approvals,
+            ReplaceNode(_) | RenewNode(_) => Theme::Nodes,
+            ReplaceOperator(_) => Theme::Operators,
+            _ => return None,
+        },
+        Step::Veto(_) => Theme::CoolingOff,
+        Step::Holder(_) => Theme::Mandates,
+        Step::Restore(_) => Theme::Backups,
+        Step::Stop(_) => Theme::Absences,
+        Step::Rescue(_) => Theme::Rescues,
+        Step::Plan(_) => Theme::Plans,
+        _ => return None,
+    })
+}
+
 /// Returns the step that a printed line names, if it is possible.
 pub(crate) fn parse(line: &str, model: &Model) -> Option<Step> {
-    let decisions = Kind::ALL.iter().flat_map(|kind| decisions(*kind, model));
+    let kinds = Kind::ALL.iter().filter(|kind| line.contains(&format!("({kind:?}")));
+    let decisions = kinds.flat_map(|kind| decisions(*kind, model));
     let events = Generator::new(0).events(model).into_iter().flat_map(|(_, steps)| steps);
     let ways =
         |decision| WAYS.map(|(way, _)| way(decision)).into_iter().chain([Step::Plan(decision)]);

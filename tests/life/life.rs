@@ -1,6 +1,7 @@
 //! Takes each step in the model and in the real cluster, and compares the two.
 
 mod access;
+mod checks;
 mod commands;
 mod health;
 mod orders;
@@ -8,6 +9,8 @@ mod plans;
 mod recovery;
 mod reports;
 mod stores;
+
+pub(crate) use checks::Checks;
 
 use crate::{
     coverage::Coverage,
@@ -32,6 +35,9 @@ pub(crate) struct Life {
     pub(crate) coverage: Coverage,
     /// If set, collects the decisions that the feed lacks, and the life goes on.
     pub(crate) unreported: Option<Vec<Failure>>,
+    checks: Checks,
+    /// The number of steps since everything was checked.
+    unchecked: usize,
     applications: BTreeMap<User, Application>,
     /// The applications' data, by the birth of its version.
     data: BTreeMap<usize, Data>,
@@ -48,7 +54,7 @@ pub(crate) struct Life {
 }
 
 impl Life {
-    pub(crate) fn begin() -> Result<Self> {
+    pub(crate) fn begin(checks: Checks) -> Result<Self> {
         let world = World::start()?;
         let mut life = Self {
             model: Model::new(),
@@ -57,6 +63,8 @@ impl Life {
             steps: Vec::new(),
             coverage: Coverage::default(),
             unreported: None,
+            checks,
+            unchecked: 0,
             applications: [].into(),
             data: [].into(),
             identities: [].into(),
@@ -83,18 +91,12 @@ impl Life {
 
     /// Takes a possible step, and checks the invariants.
     pub(crate) fn step(&mut self, step: Step) -> Result {
+        self.check_before(step)?;
         self.steps.push(step);
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         self.act(step)?;
-        self.eventually(Self::check_shares)?;
-        self.eventually(Self::check_access)?;
-        self.eventually(Self::check_stores)?;
-        self.eventually(Self::check_status)?;
-        if self.steps.contains(&Step::Plan(Decision::NameReader)) {
-            self.eventually(Self::check_reader)?;
-        }
-        self.await_feed()?;
+        self.check_after(step, &before)?;
         self.coverage.count(step, &before);
         Ok(())
     }

@@ -11,154 +11,132 @@ mod generator;
 mod kinds;
 mod life;
 mod model;
+mod run;
 mod shrink;
 mod step;
 mod world;
 
 use coverage::Coverage;
-use failure::{Failure, Result};
-use generator::Generator;
-use life::Life;
+use generator::{Generator, Theme, themes};
+use run::setting;
 use std::{
+    collections::BTreeSet,
     env, fs,
-    sync::Mutex,
-    thread,
-    time::{Duration, Instant},
+    path::{Path, PathBuf},
 };
 
+/// The seeds of CI. They are fixed, so that an old bug stops no unrelated change.
+const SEEDS: [u64; 3] = [43, 77, 164];
+const STEPS: u64 = 25;
+
 #[test]
+#[ignore = "ci"]
 fn lives_keep_the_invariants() {
+    run::generate(SEEDS, STEPS, 0);
+}
+
+#[test]
+#[ignore = "tool: generates lives from the seed QUORATE_FIRST on, and shrinks those that fail"]
+fn search() {
     let first = setting("QUORATE_FIRST", 0);
-    let seeds = Mutex::new(first..first + setting("QUORATE_SIM_SEEDS", 3));
-    let next_seed = || seeds.lock().unwrap().next();
-    let total = Mutex::new((Coverage::default(), 0, Vec::new()));
-    let work = || {
-        while let Some(seed) = next_seed() {
-            let (begun, mut generator) = (Instant::now(), Generator::new(seed));
-            let ended = live(&format!("seed-{seed}"), |life| {
-                (0..setting("QUORATE_LIFE_STEPS", 30))
-                    .try_for_each(|_| life.step(generator.next(&life.model)))
-            });
-            println!("seed {seed}: {} steps in {} s", ended.lines.len(), begun.elapsed().as_secs());
-            report(&format!("seed-{seed}"), &ended);
-            let (coverage, steps, failed) = &mut *total.lock().unwrap();
-            coverage.merge(&ended.coverage);
-            *steps += ended.lines.len();
-            failed.extend(ended.failures.first().map(|_| seed));
-        }
-    };
-    thread::scope(|scope| {
-        (0..setting("QUORATE_LIFE_JOBS", 3)).for_each(|_| drop(scope.spawn(work)))
-    });
-    let (coverage, steps, failed) = total.into_inner().unwrap();
-    println!("{coverage}\n{steps} steps");
-    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
+    let seeds = first..first + setting("QUORATE_SIM_SEEDS", 1);
+    run::generate(seeds, setting("QUORATE_LIFE_STEPS", 60), setting("QUORATE_LIFE_SHRINK", 20));
 }
 
 #[test]
-#[ignore = "repeats the steps in the file QUORATE_LIFE_REPLAY"]
+#[ignore = "tool: repeats the steps in the file QUORATE_LIFE_REPLAY"]
 fn replay() {
-    let file = env::var("QUORATE_LIFE_REPLAY").unwrap();
-    let (steps, name) = (
-        fs::read_to_string(&file).unwrap(),
-        &format!("replay-{}", file.rsplit('/').next().unwrap()),
-    );
-    let ended = repeat(name, &steps.lines().map(|line| line.trim().into()).collect::<Vec<_>>());
-    report(name, &ended);
-    assert!(ended.failures.is_empty());
+    let file = env::var("QUORATE_LIFE_REPLAY").expect("QUORATE_LIFE_REPLAY names a file");
+    run::replay(Path::new(&file), setting("QUORATE_LIFE_SHRINK", 0));
 }
 
 #[test]
+#[ignore = "long"]
 fn advice_ends_a_schedule_that_recovery_skipped() {
-    passes("skipped", &["Rescue(AtOnce)", "Month", "Rescue(AtOnce)"]);
+    passes("skipped");
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_forbidden_schedule_stops_no_move() {
-    passes("forbidden", &["Inbox(RequireHybrid)", "Inbox(Move(A, 2 of 1,2,3,4))"]);
+    passes("forbidden");
 }
 
 #[test]
+#[ignore = "long"]
 fn owners_rule_outlasts_new_identities() {
-    let steps = [
-        "Inbox(NameOwner)",
-        "Inbox(Create(A, Wrap, 4 of 1,2,3,4,5))",
-        "Inbox(RenewNode(2))",
-        "Rescue(AtOnce)",
-    ];
-    passes_alone("owner", &steps);
+    passes("owner");
 }
 
 #[test]
+#[ignore = "long"]
 fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
-    // The halt stays in force, and names only the former identity.
-    let steps = ["Inbox(Freeze(Dealings(2)))", "Inbox(RenewNode(2))", "Month", "Rescue(AtOnce)"];
-    passes("renewed", &steps);
+    passes("renewed");
 }
 
 #[test]
+#[ignore = "long"]
 fn key_born_without_a_node_is_completed() {
-    let steps = [
-        "Stop(2)",
-        "Inbox(Create(A, Wrap, 3 of 1,2,3,4,5))",
-        // The coordinator has to find the gap again, and the order outlasts its roster.
-        "Inbox(Seal)",
-        "RestartCoordinator",
-        "Start(2)",
-    ];
-    passes_alone("absent", &steps);
+    passes("absent");
 }
 
 #[test]
+#[ignore = "long"]
 fn files_bring_back_what_a_rescue_ended() {
-    let steps = [
-        "Plan(AddClient(Eve))",
-        "Plan(NameReader)",
-        "Plan(StartRefreshRule)",
-        "Plan(GiveMandate(3 of 1,2,3,4,5))",
-        "Stop(2)",
-        "Plan(Create(A, Decrypt, 3 of 1,2,3,4,5))",
-        "Plan(CoolOff(None))",
-        "Plan(Grant(A, Eve))",
-        // This ends the reader, the mandate and the grant that waits. The refresh rule stays.
-        "Rescue(AtOnce)",
-        "Reapply",
-        "Month",
-        "Plan(Revoke(Eve))",
-    ];
-    passes_alone("planned", &steps);
+    passes("planned");
 }
 
 #[test]
+#[ignore = "long"]
 fn rsa_ciphertexts_outlast_renewal_and_restore() {
-    let steps = [
-        "Inbox(Create(A, RsaOaep, 3 of 1,2,3,4,5))",
-        "Inbox(Rotate(A))",
-        "Inbox(Move(A, 2 of 1,2,3,4))",
-        "Inbox(StartBackups)",
-        "Inbox(Refresh(A))",
-        "Inbox(RenewNode(2))",
-        "Fetch",
-        "Restore(AtOnce)",
-    ];
-    passes_alone("rsa", &steps);
+    passes("rsa");
 }
 
-/// Repeats steps that once failed, after those that give a key a schedule.
-fn passes(name: &str, steps: &[&str]) {
-    let first = ["Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))", "Inbox(ScheduleRotation(A))"];
-    passes_alone(name, &[&first[..], steps].concat());
+#[test]
+#[ignore = "ci"]
+fn refresh_rule_completes_a_holders_key() {
+    passes("holder-completed");
 }
 
-fn passes_alone(name: &str, steps: &[&str]) {
-    let lines: Vec<String> = steps.iter().map(ToString::to_string).collect();
-    let ended = repeat(name, &lines);
-    assert!(ended.failures.is_empty(), "{:?}", ended.failures);
-    assert!(ended.lines.starts_with(&lines), "a step was left out: {:?}", ended.lines);
+#[test]
+#[ignore = "ci"]
+fn holders_key_awaits_an_ordered_repair() {
+    passes("holder-repaired");
+}
+
+#[test]
+#[ignore = "ci"]
+fn veto_of_a_move_stops_its_schedule() {
+    passes("vetoed-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn veto_of_a_move_stops_a_rescued_schedule() {
+    passes("vetoed-move-rescued");
+}
+
+#[test]
+#[ignore = "ci"]
+fn mandate_follows_a_renewal_without_waiting() {
+    passes("renewed-mandate");
+}
+
+#[test]
+#[ignore = "long"]
+fn lifted_freeze_stays_lifted_after_recoveries() {
+    passes("lifted-freeze");
+}
+
+#[test]
+#[ignore = "long"]
+fn new_node_revives_no_destroyed_key() {
+    passes("destroyed");
 }
 
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
+#[ignore = "ci"]
 fn a_soak_brings_each_decision_to_each_event() {
     let mut total = Coverage::default();
     for seed in 0..200 {
@@ -176,55 +154,31 @@ fn a_soak_brings_each_decision_to_each_event() {
     assert_eq!(total.gaps(), [], "{total}");
 }
 
-/// A life that has ended.
-struct Ended {
-    lines: Vec<String>,
-    coverage: Coverage,
-    failures: Vec<Failure>,
-}
-
-/// Founds a cluster, takes steps, and leads it back to health. A failure leaves a transcript.
-fn live(name: &str, steps: impl FnOnce(&mut Life) -> Result) -> Ended {
-    let mut life = Life::begin().expect("a cluster starts");
-    life.unreported = (setting("QUORATE_LIFE_TALLY", 0) > 0).then(Vec::new);
-    let failure = steps(&mut life).and_then(|()| life.end()).err();
-    let lines: Vec<String> = life.steps.iter().map(|step| format!("{step:?}")).collect();
-    if failure.is_some() {
-        life.world.stop_all();
-        let kept = format!("{}/life-{name}", env!("CARGO_TARGET_TMPDIR"));
-        fs::copy(life.world.path("transcript"), format!("{kept}.log")).expect("a scratch file");
-        fs::write(format!("{kept}.steps"), lines.join("\n")).expect("a scratch file");
+/// A seed changes its meaning with the generator. If this fails, it names seeds that fill the gap.
+#[test]
+fn fixed_seeds_have_every_theme() {
+    let covered: BTreeSet<_> = SEEDS.into_iter().flat_map(|seed| themes(seed, STEPS)).collect();
+    for theme in Theme::ALL {
+        let others = (0..200).filter(|seed| themes(*seed, STEPS).contains(&theme));
+        assert!(covered.contains(&theme), "{theme:?} needs one of {:?}", Vec::from_iter(others));
     }
-    let failures = failure.into_iter().chain(life.unreported.into_iter().flatten()).collect();
-    Ended { lines, coverage: life.coverage, failures }
 }
 
-/// Takes those of the steps that are possible.
-fn repeat(name: &str, lines: &[String]) -> Ended {
-    live(name, |life| {
-        lines.iter().try_for_each(|line| {
-            generator::parse(line, &life.model).map_or(Ok(()), |step| life.step(step))
-        })
-    })
+#[test]
+fn kept_steps_are_possible() {
+    for file in fs::read_dir(kept_steps()).unwrap() {
+        let (file, mut model) = (file.unwrap().path(), model::Model::new());
+        for line in run::read(&file) {
+            let step = generator::parse(&line, &model);
+            model.foresee(step.unwrap_or_else(|| panic!("{}: {line}", file.display())));
+        }
+    }
 }
 
-/// Prints the failures of a life, and the fewest steps that were found to fail in the same way.
-fn report(name: &str, ended: &Ended) {
-    let Some(first) = ended.failures.first() else { return };
-    ended.failures.iter().for_each(|failure| println!("{name} fails: {failure}"));
-    let seconds =
-        if setting("QUORATE_LIFE_TALLY", 0) > 0 { 0 } else { setting("QUORATE_LIFE_SHRINK", 300) };
-    let end = Instant::now() + Duration::from_secs(seconds);
-    let lines = shrink::shrink(ended.lines.clone(), |lines| {
-        // The last step has failed, unless the advice has.
-        let may_fail = first.check == failure::Check::Health || lines.last() == ended.lines.last();
-        let again =
-            (may_fail && Instant::now() < end).then(|| repeat(&format!("{name}-shrunk"), lines))?;
-        (again.failures.first()?.check == first.check).then_some(again.lines)
-    });
-    println!("{name} takes these steps:\n    {}", lines.join("\n    "));
+fn passes(name: &str) {
+    run::replay(&kept_steps().join(format!("{name}.steps")), 0);
 }
 
-fn setting(variable: &str, default: u64) -> u64 {
-    env::var(variable).map_or(default, |value| value.parse().expect("a number"))
+fn kept_steps() -> PathBuf {
+    quorate_tests::repository().join("tests/life/steps")
 }

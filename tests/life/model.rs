@@ -241,6 +241,18 @@ impl Model {
         self.away.count() == 0 && self.living().all(|(.., v)| v.holders == v.committee.nodes)
     }
 
+    /// Returns a member that has missed a creation, unless replaced nodes need their repair first.
+    pub(crate) fn node_to_repair(&self) -> Option<Node> {
+        let absentee = self.living().find_map(|(.., v)| v.absentee.filter(|n| !v.holders.has(*n)));
+        absentee.filter(|_| self.living().all(|(.., v)| v.replaced.count() == 0))
+    }
+
+    /// Returns the versions to which a repair gives new shares.
+    fn damaged(&self) -> impl Iterator<Item = (Name, u32, &Version)> {
+        let node = self.node_to_repair();
+        self.living().filter(move |(.., version)| version.is_damaged(node))
+    }
+
     /// Returns the two operators who sign a decision. One who is about to leave signs nothing.
     pub(crate) fn signers(&self, decision: Option<Decision>) -> [Operator; 2] {
         let mut decisions = self.waiting.iter().map(|waiting| waiting.decision).chain(decision);
@@ -265,6 +277,13 @@ impl Model {
 
     pub(crate) fn key_mut(&mut self, name: Name) -> &mut Key {
         self.keys.get_mut(&name).expect("steps name keys that exist")
+    }
+}
+
+impl Version {
+    fn is_damaged(&self, node_to_repair: Option<Node>) -> bool {
+        let lacking = self.committee.nodes.minus(self.holders);
+        self.replaced.count() > 0 || node_to_repair.is_some_and(|node| lacking.has(node))
     }
 }
 

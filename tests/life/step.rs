@@ -76,7 +76,7 @@ decisions! {
     Move(Name, Committee),
     /// Moves all shares from the first node to the second.
     Drain(Node, Node),
-    /// Gives shares to the successors of replaced nodes.
+    /// Gives shares to the successors of replaced nodes, or else to a member that missed a creation.
     Repair,
     Export(Name),
     CloseExport(Name),
@@ -369,6 +369,13 @@ impl fmt::Debug for Nodes {
 pub(crate) struct Committee {
     pub(crate) threshold: usize,
     pub(crate) nodes: Nodes,
+}
+
+impl Committee {
+    /// Returns the number of members without which the holder of a mandate for it creates versions.
+    pub(crate) fn mandated_absences(self) -> u8 {
+        ((self.threshold, self.nodes.count()) == (3, 5)).into()
+    }
 }
 
 impl fmt::Debug for Committee {

@@ -51,6 +51,7 @@ pub(crate) struct Ran {
 
 impl World {
     pub(crate) fn start() -> Result<Self> {
+        quorate_tests::wait_for_room();
         let dir = tempfile::Builder::new().prefix("life-").tempdir().expect("a scratch folder");
         let mut world = Self {
             clock: Clock::new(dir.path()),

@@ -42,8 +42,10 @@ impl Life {
         })
     }
 
-    pub(super) fn check_access(&mut self) -> Result {
-        for (name, key) in self.model.keys.clone() {
+    pub(super) fn check_access(&mut self, names: &[Name]) -> Result {
+        for (name, key) in
+            self.model.keys.clone().into_iter().filter(|(name, _)| names.contains(name))
+        {
             // Only the newest version signs.
             let older = if key.scheme.signs() { key.versions.len() - 1 } else { 0 };
             for version in &key.versions[older..] {

@@ -54,7 +54,10 @@ impl Life {
             ScheduleRefresh(name) => format!("share schedule {name} --every 30d {CONSENT}"),
             Move(name, to) => format!("share reshare {name} {} {CONSENT}", placed(to)),
             Drain(from, to) => format!("share drain {from} --to {to} {CONSENT}"),
-            Repair => format!("cluster apply {CONSENT}"),
+            Repair => match self.model.node_to_repair() {
+                Some(node) => format!("share repair {node} {CONSENT}"),
+                None => format!("cluster apply {CONSENT}"),
+            },
             Export(name) => {
                 let made = self
                     .world
@@ -144,8 +147,9 @@ impl Life {
                 unreachable!("only a plan makes it")
             }
             GiveMandate(committee) => format!(
-                "mandate give shop/ --client client --quota 20 --grant-within web --acknowledge-fragile {}",
-                placed(committee)
+                "mandate give shop/ --client client --quota 20 --grant-within web --acknowledge-fragile {} --allow-absent {}",
+                placed(committee),
+                committee.mandated_absences()
             ),
             RenewMandate => "mandate renew shop/".into(),
             EndMandate => "mandate end shop/".into(),
@@ -208,6 +212,7 @@ impl Life {
     fn freeze_of(&self, target: Target) -> Result<String> {
         let freezes = self.read("freeze list")?;
         let freeze = list(&freezes["freezes"])
+            .chain(list(&freezes["dealings"]))
             .find(|freeze| text(&freeze["reason"]).contains(&format!("{target:?}")));
         let missing = || Failure::new(Check::Status, format!("no freeze of {target:?} is listed"));
         Ok(text(&freeze.ok_or_else(missing)?["order"]).into())

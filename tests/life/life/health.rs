@@ -17,9 +17,12 @@ const MAX_ADVICE: usize = 16;
 impl Life {
     /// Ends the faults, follows the advice, and opens all data that was not deleted.
     pub(crate) fn end(&mut self) -> Result {
+        // The next steps can wait too, and the status is checked best while nothing should.
+        self.check_before(Step::Wait)?;
         while let Some(step) = self.next_relief() {
             self.step(step)?;
         }
+        self.check_all()?;
         self.world.note("==== advice");
         let mut followed = Vec::new();
         while let Some(finding) = self.eventually(|life| life.next_warning(&followed))? {

@@ -159,13 +159,13 @@ impl Life {
             StartRefreshRule => file.set(table, "refresh_every", json!("30d")),
             EndRefreshRule => file.set(table, "refresh_every", json!("off")),
             NameReader | EndReader => file.list(table, "readers", "eve", decision == NameReader),
-            GiveMandate(Committee { threshold, nodes }) => {
+            GiveMandate(committee @ Committee { threshold, nodes }) => {
                 file.set(MANDATE, "client", json!("client"));
                 file.set(MANDATE, "quota", 20);
                 file.set(MANDATE, "grant_within", json!("web"));
                 file.set(MANDATE, "threshold", threshold);
                 file.set(MANDATE, "committees", json!([self.node_names(nodes)?]));
-                file.set(MANDATE, "allow_absent", 0);
+                file.set(MANDATE, "allow_absent", committee.mandated_absences());
                 file.set(MANDATE, "acknowledge_fragile", true);
             }
             EndMandate => file.set(MANDATE, "quota", 0),

@@ -117,10 +117,7 @@ impl Model {
     pub(crate) fn subjects(&self, decision: Decision) -> Vec<Subject> {
         vec![match decision {
             Drain(from, _) => return self.held_by(from).map(Subject::Shares).collect(),
-            Repair => {
-                let damaged = self.living().filter(|(.., version)| version.replaced.count() > 0);
-                return damaged.map(|(name, ..)| Subject::Shares(name)).collect();
-            }
+            Repair => return self.damaged().map(|(name, ..)| Subject::Shares(name)).collect(),
             Create(name, ..)
             | Import(name, ..)
             | Rotate(name)
@@ -206,7 +203,10 @@ impl Model {
                 let nodes = committee.nodes.without(from).with(to);
                 committee.nodes.has(from).then_some(Committee { nodes, ..*committee })
             }),
-            Repair => self.reshare(|_, v| (v.replaced.count() > 0).then_some(v.committee)),
+            Repair => {
+                let node = self.node_to_repair();
+                self.reshare(|_, v| v.is_damaged(node).then_some(v.committee));
+            }
             AddClient(party) => _ = self.clients.insert(party),
             Revoke(party) => {
                 self.revoked.insert(party);
@@ -226,6 +226,7 @@ impl Model {
             NameOwner | EndOwner => self.has_owner = decision == NameOwner,
             StartRefreshRule | EndRefreshRule => {
                 self.has_refresh_rule = decision == StartRefreshRule;
+                self.running().iter().for_each(|node| self.complete(node));
             }
             NameReader | EndReader => self.has_reader = decision == NameReader,
             GiveMandate(committee) => {

@@ -48,9 +48,12 @@ impl Model {
         std::mem::take(&mut self.waiting)
     }
 
-    /// Gives a node that has returned its shares of the versions that were born without it. What holds
-    /// that up now may end at any time, so then the model stops knowing.
-    fn complete(&mut self, node: Node) {
+    /// Under the refresh rule, gives a running node its shares of the versions that were created without
+    /// it. What holds that up now may end at any time, so then the model stops knowing.
+    pub(super) fn complete(&mut self, node: Node) {
+        if !self.has_refresh_rule {
+            return;
+        }
         let before = self.clone();
         for key in self.keys.values_mut() {
             let can_move = key.export.is_none() && key.deletion.is_none();

@@ -160,7 +160,7 @@ impl Model {
             _ if decision.key().is_some_and(|name| !self.fits_key(name, decision)) => false,
             Drain(from, to) => self.can_drain(from, to),
             Repair => {
-                let mut damaged = self.living().filter(|(.., v)| v.replaced.count() > 0).peekable();
+                let mut damaged = self.damaged().peekable();
                 damaged.peek().is_some()
                     && damaged.all(|(name, _, v)| {
                         self.keys[&name].can_move()
@@ -183,7 +183,7 @@ impl Model {
             CoolOff(name) => !self.cooling.contains(&name),
             RequireHybrid => !self.requires_hybrid,
             EndHybrid => self.requires_hybrid,
-            StartRefreshRule => !self.has_refresh_rule && self.can_refresh_all(),
+            StartRefreshRule => !self.has_refresh_rule && self.after(decision).can_refresh_all(),
             EndRefreshRule => self.has_refresh_rule,
             NameReader => !self.has_reader && self.is_client(Party::Eve),
             EndReader => self.has_reader,
@@ -286,7 +286,7 @@ impl Model {
             || self.is_frozen(Name::Shop, Party::Ann)
             || self.cooling.contains(&Some(Name::Shop))
             || !self.rivals(decision).is_empty()
-            || self.does_without_member(decision)
+            || (self.does_without_member(decision) && mandate.committee.mandated_absences() == 0)
             || self.is_dealt(decision)
         {
             return false;

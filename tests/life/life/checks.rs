@@ -1,0 +1,87 @@
+//! Decides which invariants are checked when. Reports cost more than most steps.
+
+use super::Life;
+use crate::{
+    failure::Result,
+    model::{Model, Subject},
+    step::{Decision, Name, Step},
+};
+
+/// The most steps from one check of everything to the next.
+const INTERVAL: usize = 12;
+
+/// What is checked after each step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Checks {
+    All,
+    /// Access to the keys that the step can affect. The rest follows within [`INTERVAL`] steps.
+    Affected,
+}
+
+impl Life {
+    /// Checks what a step would hide: a recovery replaces the nodes, and time ends each cooling-off.
+    pub(super) fn check_before(&mut self, step: Step) -> Result {
+        match step {
+            Step::Rescue(_) | Step::Restore(_) => self.check_all(),
+            Step::Wait | Step::Month if self.unchecked > 0 && !self.model.cooling.is_empty() => {
+                self.eventually(Self::check_status)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_after(&mut self, step: Step, before: &Model) -> Result {
+        self.unchecked += 1;
+        let may_defer = self.checks == Checks::Affected && self.unchecked < INTERVAL;
+        let Some(names) = affected(step, before).filter(|_| may_defer) else {
+            return self.check_all();
+        };
+        // After a recovery, only the list of keys has the number of a new version.
+        let mut recovered = self.model.keys.values().filter(|key| key.may_skip_numbers);
+        if recovered.any(|key| !self.data.contains_key(&key.newest().birth)) {
+            self.eventually(Self::check_shares)?;
+        }
+        self.eventually(|life| life.check_access(&names))
+    }
+
+    /// Checks everything, unless no step was taken since the last time.
+    pub(super) fn check_all(&mut self) -> Result {
+        if std::mem::take(&mut self.unchecked) == 0 {
+            return Ok(());
+        }
+        self.eventually(Self::check_shares)?;
+        self.eventually(|life| life.check_access(&Name::ALL))?;
+        self.eventually(Self::check_stores)?;
+        self.eventually(Self::check_status)?;
+        if self.steps.contains(&Step::Plan(Decision::NameReader)) {
+            self.eventually(Self::check_reader)?;
+        }
+        self.await_feed()
+    }
+}
+
+/// Returns the keys to which a step can change access; `None` if everything is checked after it.
+fn affected(step: Step, before: &Model) -> Option<Vec<Name>> {
+    use {Step::*, Subject::*};
+    let decision = match step {
+        Inbox(decision) | File(decision) | Plan(decision) | Holder(decision) | Veto(decision) => {
+            decision
+        }
+        Stop(_) | Start(_) | RestartCoordinator | Reapply => return Some(Name::ALL.into()),
+        Unsubmitted(_) | Withdrawn(_) | Fetch => return Some(Vec::new()),
+        Wait | Month | Rescue(_) | Restore(_) => return None,
+    };
+    let subjects = before.subjects(decision);
+    let is_affected = |name: &Name| {
+        subjects.iter().any(|subject| match subject {
+            Shares(key) | State(key) | Grants(key) | Approvals(key) => key == name,
+            Freezes => decision.key().is_none_or(|key| key == *name),
+            Mandate => *name == Name::Shop,
+            // A new client has no grant.
+            Clients => !matches!(decision, Decision::AddClient(_)),
+            Group | Roster | OwnerRule | RefreshRule => true,
+            CoolingOff | HybridRule | Readers | Backups => false,
+        })
+    };
+    Some(Name::ALL.into_iter().filter(is_affected).collect())
+}
