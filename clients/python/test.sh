@@ -26,7 +26,7 @@ if [ $# -gt 0 ]; then
     exit
 fi
 
-sources=(--no-cache --config pyproject.toml . ../grpcio ../../tests/{book,api,compat,distance,mutants,tiers})
+sources=(--no-cache --config pyproject.toml . ../grpcio ../../tests/{book,api,compat,distance,life,mutants,tiers})
 ruff check "${sources[@]}"
 ruff format --check "${sources[@]}"
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Runs lives with fresh seeds, and keeps the shrunk steps of those that fail (docs/life.md)."""
 
+# ruff: noqa: S603, S607
+
 import argparse
 import contextlib
 import fcntl
 import json
 import os
-import random
+import secrets
 import shutil
 import signal
 import subprocess
@@ -42,7 +44,7 @@ class State:
         try:
             return cls(**json.loads((HOME / "state.json").read_text()))
         except FileNotFoundError:
-            return cls(next_seed=random.randrange(10**3, 10**12))
+            return cls(next_seed=10**3 + secrets.randbelow(10**12))
 
     def save(self) -> None:
         with (HOME / "state.new").open("w") as file:
@@ -114,9 +116,7 @@ def copy_binaries() -> None:
 
 def build_test() -> str:
     line = "cargo test --workspace --locked --test life --no-run"
-    output = subprocess.check_output(
-        [*line.split(), "--message-format=json-render-diagnostics"], cwd=ROOT
-    )
+    output = subprocess.check_output([*line.split(), "--message-format=json-render-diagnostics"], cwd=ROOT)
     built = (message for message in map(json.loads, output.splitlines()) if "executable" in message)
     return str(next(m["executable"] for m in built if m["target"]["name"] == "life"))
 
@@ -196,7 +196,7 @@ def live(seed: int, output: Path) -> int | None:
 
 def memory() -> str | None:
     """Returns a directory in memory if it has room, and can hold the library that moves clocks."""
-    path = "/dev/shm"
+    path = "/dev/shm"  # noqa: S108
     if "TMPDIR" in os.environ or not os.access(path, os.W_OK):
         return None
     can_load = not os.statvfs(path).f_flag & os.ST_NOEXEC

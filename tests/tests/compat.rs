@@ -361,14 +361,21 @@ fn stored_renewals_halts_and_owners_hold() {
 #[test]
 fn stored_plans_and_gateway_stores_hold() {
     let cluster = Cluster::of(4).open_pack(WITH_PLANS, DAY / 2);
-    all_is_there(&cluster);
+    ciphertexts_open(&cluster);
+    secrets_are_the_same(&cluster);
+    signatures_hold(&cluster);
+    clients_are_who_they_were(&cluster);
+    // This pack has the owner's rule, under which the report has another form.
+    for (key, history) in [("legacy", "IMPORTED"), ("relic", "IMPORTED"), ("spare", "EXPORTED")] {
+        assert_has(&text(cluster.client(&["who-owns", key], b"")), history);
+    }
     opens(&cluster, "shop");
     let rsa = cluster.client(&["decrypt", "--key", "inbox", &path(&cluster, "inbox.rsa")], b"");
     assert!(ok(rsa) == made(&cluster, "plain.txt"));
     // The reader finds the rules and the mandate as the file states them.
     ok(cluster.quorate("auditor", &["plan", "--check", &path(&cluster, "cluster.toml")], b""));
 
-    let restore = ["store", "copy", "copy.store", "--to", "restored/"];
+    let restore = ["store", "copy", "copy.store", "--to", "restored/", "--store-key", "vault"];
     ok(gateway(&cluster, &restore).output().unwrap());
     for store in ["store", "restored"] {
         secret_has_both_versions(&cluster, store);
