@@ -383,7 +383,8 @@ fn stored_plans_and_gateway_stores_hold() {
 }
 
 fn gateway(cluster: &Cluster, args: &[&str]) -> Command {
-    let mut command = cluster.command("client", binary("quorate-gateway").to_str().unwrap());
+    let mut command =
+        cluster.command("client", binary("quorate-gateway").to_str().expect("a path in UTF-8"));
     command.args(args).arg("--home").arg(cluster.home("client")).current_dir(cluster.home("made"));
     command
 }
@@ -402,15 +403,16 @@ fn secret_has_both_versions(cluster: &Cluster, store: &str) {
     let address = reserved_address().to_string();
     let mut transit = gateway(cluster, &["transit", "--listen", &address, "--store", store]);
     transit.args(["--token-file", "token", "--kv-key", "vault"]).stderr(Stdio::null());
-    let _server = Server(transit.spawn().unwrap());
+    let _server = Server(transit.spawn().expect("the gateway starts"));
     eventually("the gateway listens", || TcpStream::connect(&address).is_ok());
-    let token = String::from_utf8(made(cluster, "token")).unwrap();
+    let token = String::from_utf8(made(cluster, "token")).expect("text");
     for (version, value) in [(1, "first"), (2, "second")] {
-        let (mut stream, mut response) = (TcpStream::connect(&address).unwrap(), String::new());
+        let (mut stream, mut response) =
+            (TcpStream::connect(&address).expect("it listens"), String::new());
         let request = format!("GET /v1/secret/data/db?version={version} HTTP/1.0");
         write!(stream, "{request}\r\nHost: {address}\r\nX-Vault-Token: {}\r\n\r\n", token.trim())
-            .unwrap();
-        stream.read_to_string(&mut response).unwrap();
+            .expect("a request");
+        stream.read_to_string(&mut response).expect("a response");
         assert_has(&response, &format!(r#""password":"{value}""#));
     }
 }

@@ -9,7 +9,7 @@ use std::{
     fs,
     io::{BufRead, BufReader},
     net::{SocketAddr, TcpListener},
-    os::unix::fs::{FileExt, PermissionsExt},
+    os::unix::fs::{FileExt, MetadataExt, PermissionsExt},
     path::Path,
     process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
@@ -290,7 +290,9 @@ fn systemd_hands_over_the_key_encryption_key() {
     let (home, credentials) = (laid.home(1), tempfile::tempdir().unwrap());
     let kek = credentials.path().join("kek");
     fs::rename(home.join("kek"), &kek).unwrap();
-    fs::set_permissions(&kek, fs::Permissions::from_mode(0o440)).unwrap();
+    // systemd shares root's file through an ACL, which shows as 0440, or gives the user a file of its own.
+    let mode = if fs::metadata(&kek).unwrap().uid() == 0 { 0o440 } else { 0o400 };
+    fs::set_permissions(&kek, fs::Permissions::from_mode(mode)).unwrap();
     let home = home.to_str().unwrap();
     assert_eq!(code(&output(&["enrol", "--home", home])), 78);
     let handed_over =
