@@ -69,7 +69,7 @@ fn all_are_served_by_five(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn killed_apply_resumes_with_the_remaining_keys() {
     let (mut cluster, sealed) = with_a_replaced_node();
     let status = ok(&cluster.operator(&["share", "status", "key-07"]));

@@ -351,7 +351,7 @@ fn sealed_withdrawal_outlasts_an_order_at_few_nodes() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn former_operators_deletion_waits_for_todays() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     keygen(&cluster, "operator", "new");

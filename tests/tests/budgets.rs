@@ -13,7 +13,7 @@ use std::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci"]
+#[ignore = "long"]
 async fn refusals_beyond_a_budget_are_counted() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
@@ -81,7 +81,7 @@ fn a_groups_limit_counts_for_all_members(cluster: &mut Cluster, machines: &[Stri
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci"]
+#[ignore = "long"]
 async fn queries_find_archived_uses() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));

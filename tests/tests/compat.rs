@@ -418,7 +418,7 @@ fn secret_has_both_versions(cluster: &Cluster, store: &str) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stored_things_outlive_the_first_seal() {
     for release in [RELEASE, WITH_EVIDENCE] {
         let cluster = Cluster::of(4).open_pack(release, 20 * DAY);
@@ -440,7 +440,7 @@ fn stored_things_outlive_the_first_seal() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stored_shares_are_rescued() {
     for release in [RELEASE, WITH_SEALS] {
         let mut cluster = Cluster::of(4).open_pack(release, DAY);

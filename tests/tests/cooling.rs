@@ -178,7 +178,7 @@ fn add_node(cluster: &Cluster, index: u16, land: &str) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn rules_and_vetoes_reach_nodes_added_months_later() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();
     let keys = ["frozen", "approved", "narrowed", "free"];

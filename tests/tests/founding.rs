@@ -72,7 +72,7 @@ fn pages_found_renew_and_recover_a_cluster() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn new_coordinator_relays_a_restore() {
     let Some(mut reader) = found_with_data() else { return };
     fetch_backup(&reader);

@@ -34,7 +34,7 @@ fn orders_read(cluster: &Cluster, line: &str) -> usize {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn daily_commands_read_no_orders_of_other_keys() {
     // More than a page, written as a release without the index writes them.
     const KEYS: usize = 1010;

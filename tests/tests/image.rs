@@ -33,7 +33,7 @@ enum Kek {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn disk_image_after_refresh_reveals_no_old_share() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     add_a_node_with_a_passphrase(&mut cluster);

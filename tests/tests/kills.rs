@@ -102,7 +102,7 @@ fn refresh_survives_node_killed_at_each_step() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn refresh_survives_coordinator_killed_at_each_step() {
     let (mut cluster, sealed) = cluster();
     let mut cut_short = 0;
@@ -127,7 +127,7 @@ fn refresh_survives_coordinator_killed_at_each_step() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn refresh_survives_command_killed_at_each_step() {
     let (cluster, sealed) = cluster();
     let file = cluster.home("order");
@@ -157,7 +157,7 @@ fn refresh_survives_command_killed_at_each_step() {
 
 /// The power goes everywhere.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn refresh_survives_all_nodes_killed_at_each_step() {
     let (mut cluster, sealed) = cluster();
     for step in STEPS {
@@ -250,7 +250,7 @@ fn order_file(cluster: &Cluster) -> String {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn creation_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times| {
         let key = format!("born-{times}");
@@ -261,7 +261,7 @@ fn creation_survives_any_kill_at_each_step() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn rotation_survives_any_kill_at_each_step() {
     let order =
         |cluster: &Cluster, _| ("demo".to_owned(), written(cluster, &["key", "rotate", "demo"]));
@@ -269,7 +269,7 @@ fn rotation_survives_any_kill_at_each_step() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn import_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times: usize| {
         let key = format!("had-{times}");
@@ -290,7 +290,7 @@ fn import_survives_any_kill_at_each_step() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn reshare_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times: usize| {
         let to = if times.is_multiple_of(2) { "3,4,5,6,7" } else { "1,2,3,4,5" };

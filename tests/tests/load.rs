@@ -53,7 +53,7 @@ async fn busy_cluster_serves_bursts_and_keeps_its_rules() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn overload_benchmark_accounts_for_every_request() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -171,7 +171,7 @@ fn until_it_goes_through(command: impl Fn() -> Output) -> Output {
 
 /// One question for all of them, and one submission, which can be cut short.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn directory_of_orders_is_signed_and_submitted() {
     const KEYS: usize = 12;
     let cluster = Cluster::of(6).threshold(3).operators(3).start();

@@ -44,7 +44,7 @@ fn reports_name_the_refresh_rule_and_no_epoch() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn overview_lists_only_keys_that_need_attention() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     std::thread::scope(|scope| {

@@ -69,7 +69,7 @@ fn load(cluster: &Cluster, seconds: u32, meanwhile: impl FnOnce()) -> Load {
 /// is healthy is measured before and after, since the machine has other work; and when that comes
 /// and goes within a round, another round may show what the cluster does.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn requests_are_served_with_spare_nodes_cut_off() {
     let Some((cluster, sealed)) = cluster() else { return };
     let mut healthy = load(&cluster, 10, || {});
@@ -163,7 +163,7 @@ fn public_key(cluster: &Cluster) -> serde_json::Value {
 
 /// A node that hears and cannot answer, and one that speaks and hears nothing.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn refresh_reports_one_way_partition_then_finishes() {
     let Some((cluster, sealed)) = cluster() else { return };
     let (network, key) = (cluster.network(), public_key(&cluster));

@@ -38,7 +38,7 @@ fn restore_drill_proves_both_halves_without_harm() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn restore_drill_names_what_an_old_backup_lacks() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("checked");
@@ -68,7 +68,7 @@ fn restore_drill_names_what_an_old_backup_lacks() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn real_custodians_restore_stand_in_keys() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("payroll");

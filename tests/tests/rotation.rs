@@ -162,7 +162,7 @@ fn a_node_is_drained_with_one_command() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn schedule_refreshes_until_an_order_ends_it() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");

@@ -64,7 +64,7 @@ fn restart_coordinator(cluster: &mut Cluster) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn schedule_covers_every_version_under_later_rosters() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("demo");
@@ -119,7 +119,7 @@ fn schedule_covers_every_version_under_later_rosters() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn schedules_wait_until_a_retired_member_is_replaced() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     for (key, committee) in [("all", "1,2,3,4,5"), ("some", "1,2,4,5")] {

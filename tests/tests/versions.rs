@@ -49,7 +49,7 @@ fn decrypts(cluster: &Cluster, ciphertext: &[u8]) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn scheduled_and_manual_rotations_coexist() {
     let mut cluster = Cluster::of(4).threshold(2).clocks().start();
     cluster.key("demo");

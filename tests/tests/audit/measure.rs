@@ -24,7 +24,7 @@ async fn query_one_day_among_million_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci"]
+#[ignore = "long"]
 async fn uses_merge_across_pages() {
     measure(1).await;
 }

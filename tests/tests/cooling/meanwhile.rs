@@ -39,7 +39,7 @@ fn is_drained(cluster: &Cluster, key: &str, version: u32) -> bool {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn drain_is_whole_and_nothing_undoes_it() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).clocks().start();
     ok(&order(cluster, &format!("mandate give old/ --client client --quota 9 {PLACE}")));
@@ -131,7 +131,7 @@ fn key_made_during_a_drain_is_a_finding() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).clocks().start();
     ok(&order(cluster, "key create k --client client"));

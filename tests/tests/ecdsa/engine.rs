@@ -10,7 +10,7 @@ use std::{process::Output, time::Duration};
 const WARNING: &str = "one signer can choose the first ECDSA engine";
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn operators_end_the_first_engine_despite_a_node() {
     let mut cluster = Cluster::of(4).open_pack("0.1.0", Duration::from_secs(86_400));
     let create = "--client client --committee 1,2,3 --threshold 2 --yes";

@@ -107,7 +107,7 @@ fn node_short_of_threads_serves_or_explains() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn node_short_of_memory_serves_or_explains() {
     let (mut cluster, sealed) = with_one_to_starve();
     let mut ended = 0;

@@ -109,7 +109,7 @@ fn replay(orders: &[(String, usize, Action)], from: &World, to: &World) {
 
 /// `QUORATE_PAIRS` sets the number of pairs.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn killed_apply_resumes_and_access_stays_between() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     let head = format!("[defaults]\nthreshold = {THRESHOLD}\n{}", clients(cluster, &CLIENTS));

@@ -12,7 +12,7 @@ const NO_QUORUM: i32 = 4;
 const ATTENTION: i32 = 6;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn hybrid_keys_outlast_a_total_loss() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     let order = |cluster: &Cluster, line: &str| ok(&quorate(cluster, OPERATOR, line));

@@ -138,7 +138,7 @@ fn older_copies_replace_three_lost_disks() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn hot_snapshots_bring_back_no_revoked_client() {
     let (mut cluster, ciphertext) = cluster_with_data();
     admit_leaver(&cluster, &ciphertext);
@@ -174,7 +174,7 @@ fn hot_snapshots_bring_back_no_revoked_client() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn paper_and_backup_outlast_ransomware() {
     let (mut cluster, first) = cluster_with_data();
     admit_leaver(&cluster, &first);

@@ -51,7 +51,7 @@ fn signer_can_refuse_the_first_engine() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn first_engine_has_an_allowance_on_p256() {
     for quorum in Curve::ALL.map(Quorum::warm_v1) {
         assert!(quorum.victim().pairs.allow_first_engine((1 << 18) - 1));

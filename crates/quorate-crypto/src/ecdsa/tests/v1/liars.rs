@@ -12,7 +12,7 @@ use dkls23_core::protocols::{
 type Lies<'a, T> = &'a [fn(&mut T)];
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn lies_in_offers_name_the_liar() {
     const ONE: k256::Scalar = k256::Scalar::ONE;
     const NOWHERE: k256::AffinePoint = k256::AffinePoint::IDENTITY;
@@ -78,7 +78,7 @@ fn lies_in_commitments_name_the_liar() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn lies_in_multiplications_name_the_liar() {
     lie_in_multiplications::<NistP256>(Curve::P256);
     lie_in_multiplications::<Secp256k1>(Curve::Secp256k1);
@@ -120,7 +120,7 @@ fn lie_in_multiplications<C: Arithmetic>(curve: Curve) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn mutated_plaintexts_fail_without_a_panic() {
     let mut rng = StdRng::seed_from_u64(7);
     for (round, cases) in [(2, 8), (3, 40), (4, 40)] {

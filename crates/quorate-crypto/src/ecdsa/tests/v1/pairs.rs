@@ -25,7 +25,7 @@ fn concurrent_probes_get_one_failed_check() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn failed_check_ends_attempts_and_renews_pair() {
     let quorum = Quorum::warm_v1(Curve::Secp256k1);
     let in_flight = [1, 2, 3, 4].map(|round| quorum.until(round, SIGN));
@@ -40,7 +40,7 @@ fn failed_check_ends_attempts_and_renews_pair() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn concurrent_attempts_after_restart_share_one_pair() {
     let mut quorum = Quorum::offered().paired();
     restart_first(&mut quorum);
@@ -64,7 +64,7 @@ fn next_attempt_completes_a_half_finished_pair() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn hello_from_another_boot_blames_nobody() {
     let quorum = Quorum::offered().paired();
     let mut other_boot = quorum.clone();
