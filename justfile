@@ -40,7 +40,7 @@ soak-years SECONDS FIRST="1000":
 soak-hostile SEEDS="1000" FIRST="1000":
     QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_hostile_years -- --ignored --nocapture
 
-# Run the model-based test on fresh seeds (docs/life.md): `start` in the background, `status`, `stop`, or `run SEEDS`.
+# Run the model-based test on fresh seeds (docs/internals/model-based-test.md): `start` in the background, `status`, `stop`, or `run SEEDS`.
 soak-life *ARGS="start":
     python3 tests/life/soak.py {{ARGS}}
 

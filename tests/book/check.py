@@ -47,6 +47,9 @@ def broken_links(book: Path, pages: dict[Path, Page]) -> Iterator[str]:
 def missing_pages(book: Path) -> Iterator[str]:
     for path in sorted((ROOT / "docs").rglob("*.md")):
         source = path.relative_to(ROOT).as_posix()
+        # Released messages name these paths. The pointers stay out of the book and of its search.
+        if path.read_text(encoding="utf-8").startswith("# Moved\n"):
+            continue
         if not (book / place(source)).with_suffix(".html").exists():
             yield f"{source}: not in docs/SUMMARY.md"
 
@@ -55,11 +58,11 @@ def unknown_messages() -> Iterator[str]:
     code = "".join(path.read_text(encoding="utf-8") for path in ROOT.glob("crates/*/src/**/*.rs"))
     # A backslash continues a string on the next line.
     code = re.sub(r"\\\n *", "", code)
-    page = (ROOT / "docs/troubleshooting.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/troubleshooting.md").read_text(encoding="utf-8")
     first_column = " ".join(re.findall(r"^\| (`.*?) \|", page, re.M))
     for message in re.findall(r"`(.*?)`", first_column):
         if any(part.strip() not in code for part in message.split("…")):
-            yield f"docs/troubleshooting.md: no program prints: {message}"
+            yield f"docs/reference/troubleshooting.md: no program prints: {message}"
 
 
 def main() -> None:

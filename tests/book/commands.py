@@ -1,4 +1,4 @@
-"""Writes docs/commands.md from the `--help` of the programs in target/debug, or in QUORATE_BIN.
+"""Writes docs/reference/commands.md from the `--help` of the programs in target/debug, or in QUORATE_BIN.
 
 With `--check` it writes nothing, and fails if the page differs.
 """
@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs/commands.md"
+PAGE = ROOT / "docs/reference/commands.md"
 PROGRAMS = ["quorate", "quorate-node", "quorate-coordinator"]
 HEAD = """\
 # Commands
@@ -20,8 +20,8 @@ HEAD = """\
 <!-- Generated: change the help in the source, and run `cargo build && python3 tests/book/commands.py`. -->
 
 This page is generated from `--help`, which also has examples. "(order)" marks a command that creates an
-[order](orders.md#give-an-order).
-The [gateways](gateways/README.md#configuration) have their options on their own pages.
+[order](../operate/dual-control.md#give-an-order).
+The [gateways](../gateways/README.md#configuration) have their options on their own pages.
 """
 
 # An entry begins at most six columns in, and its description further right.
@@ -114,7 +114,7 @@ def main() -> None:
     old = PAGE.read_text(encoding="utf-8")
     if old != page:
         print(*difflib.unified_diff(old.splitlines(), page.splitlines(), lineterm=""), sep="\n")
-        sys.exit("docs/commands.md is stale: run python3 tests/book/commands.py")
+        sys.exit("docs/reference/commands.md is stale: run python3 tests/book/commands.py")
 
 
 if __name__ == "__main__":

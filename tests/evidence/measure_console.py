@@ -1,6 +1,6 @@
 """Times the console's first view: `tests/evidence/run -s measure_console.py`.
 
-It also leaves a screenshot like the one in docs/console.md, and prints its path.
+It also leaves a screenshot like the one in docs/operate/console.md, and prints its path.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A cluster with three operators and a backup, which comes back as docs/recovery.md says."""
+"""A cluster with three operators and a backup, which comes back as docs/recover/disaster-recovery.md says."""
 
 from __future__ import annotations
 

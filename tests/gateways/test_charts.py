@@ -1,4 +1,4 @@
-"""The Helm charts with the files of docs/kubernetes.md, in a real API server and as running pods."""
+"""The Helm charts with the files of docs/operate/kubernetes.md, in a real API server and as running pods."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HELLO = base64.b64encode(b"hello").decode()
 
 def documented(name: str) -> str:
     """Returns the block of the page that begins with this file's name."""
-    page = (ROOT / "docs/kubernetes.md").read_text()
+    page = (ROOT / "docs/operate/kubernetes.md").read_text()
     return page.split(f"```yaml\n# {name}\n")[1].split("```")[0]
 
 
@@ -221,7 +221,7 @@ def test_replicas_share_a_database_that_is_copied(site: Site, postgres: Postgres
 
     first = start_replica()
     assert secret(first, "GET").status_code >= 500 and not first.probe("readiness")
-    page = (ROOT / "docs/kubernetes.md").read_text()
+    page = (ROOT / "docs/operate/kubernetes.md").read_text()
     create = re.findall(r"kubectl exec deployment/vault -- (.*)", page)[0]
     first.exec("env", "STORE=" + re.findall(r'"(postgres://.*)"', text)[0], "sh", "-c", create)
     eventually(lambda: first.probe("readiness"))
@@ -326,7 +326,7 @@ def test_upgrade_keeps_identity_and_applies_settings(site: Site) -> None:
 
 def test_pod_is_renewed_and_starts_again(site: Site, gateway: Gateway) -> None:
     ciphertext, node = gateway.encrypt(), site.server("node-2")
-    page = (ROOT / "docs/renewal.md").read_text()
+    page = (ROOT / "docs/operate/identity-rotation.md").read_text()
     renew = re.findall(r"`kubectl exec \S+ -- (.*?)`", page)[0].split()
     # The code is on stderr.
     printed = node.exec("sh", "-c", '"$@" 2>&1', "sh", *renew).decode()

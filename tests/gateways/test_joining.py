@@ -1,4 +1,4 @@
-"""Servers made with --founder join a cluster that exists, as docs/operations.md says."""
+"""Servers made with --founder join a cluster that exists, as docs/recover/runbooks.md says."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A move from a real OpenBao, as docs/migrating.md describes it, and what must never reach the old server."""
+"""A move from a real OpenBao, as docs/guides/migration.md describes it, and what must never reach the old server."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ class Manual:
     """Runs the commands of a section of the manual, each as the party that its prompt names."""
 
     def __init__(self, launch: Launcher, heading: str, changes: dict[str, str], port: int) -> None:
-        text = (ROOT / "docs/migrating.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+        text = (ROOT / "docs/guides/migration.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
         for old, new in {"--client gateway": "--client client", **changes}.items():
             assert old in text
             text = text.replace(old, new)

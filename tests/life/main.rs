@@ -1,4 +1,4 @@
-//! Lives through a cluster's years, on real processes, beside a reference model (`docs/life.md`).
+//! Lives through a cluster's years, on real processes, beside a reference model (`docs/internals/model-based-test.md`).
 //!
 //! Read [`step`] for what can happen, [`model`] for what is right, and [`life`] for the checks.
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// Documents whose every row names a test, or says that there is none yet.
-const CLAIMS: [&str; 2] = ["docs/assurance.md", "docs/failures.md"];
+const CLAIMS: [&str; 2] = ["docs/assurance.md", "docs/internals/past-failures.md"];
 
 /// Endings of files whose comments may point to documents.
 const SOURCES: [&str; 6] = [".rs", ".py", ".proto", ".toml", ".sh", ".yml"];

@@ -153,7 +153,7 @@ fn three_of_five_containers_decrypt_a_file() {
     applications_on_the_host_outlive_a_coordinator(&compose);
 }
 
-/// As docs/containers.md makes an image without compiling.
+/// As docs/start/docker-compose.md makes an image without compiling.
 fn image_takes_programs_that_exist(programs: &Path, runtime: &str) {
     const BUILD: &str = "tar -c deploy LICENSE-* -C \"$PROGRAMS\" quorate quorate-node \
         quorate-coordinator quorate-gateway |
@@ -228,9 +228,9 @@ fn a_file_needs_three(compose: &Compose) {
     assert_eq!(compose.decrypt(&sealed).stdout, SECRET, "what was stopped is back");
 }
 
-/// Types the Compose commands of docs/renewal.md into a shell.
+/// Types the Compose commands of docs/operate/identity-rotation.md into a shell.
 fn renewal_runs_as_documented(compose: &Compose) {
-    let page = fs::read_to_string(repository().join("docs/renewal.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/operate/identity-rotation.md")).unwrap();
     let (project, file) = (&compose.project, repository().join("docker-compose.yml"));
     let ours = format!("{} -p {project} -f {}", compose.command.join(" "), file.display());
     let (desk, mut printed) = (tempfile::tempdir().unwrap(), String::new());

@@ -1,4 +1,4 @@
-//! The commands of the manual's pages, and the founding with files of `docs/deployment.md`. Each command
+//! The commands of the manual's pages, and the founding with files of `docs/operate/deployment.md`. Each command
 //! runs on the machine that its prompt names, and must show what the page shows.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
@@ -34,7 +34,7 @@ pub(crate) struct Step {
 fn page_founds_a_working_cluster() {
     let others = ["alice", "bob", "carol", "shop", "payroll", "files"];
     let Some(mut reader) = Reader::new(&others) else { return };
-    reader.follow(sections(&page("deployment"), &ROUTE));
+    reader.follow(sections(&page("operate/deployment"), &ROUTE));
     let opened = reader.must("payroll", "scp shop:invoice.qrt . && quorate decrypt invoice.qrt");
     assert_has(&opened, "joined cluster example; its fingerprint, to compare with an operator");
     assert_has(&opened, "invoice 42: 1,200 EUR");
@@ -43,7 +43,7 @@ fn page_founds_a_working_cluster() {
 #[test]
 #[ignore = "ci"]
 fn founding_takes_fifteen_commands() {
-    let steps = sections(&page("deployment"), &[WITH_FILES]);
+    let steps = sections(&page("operate/deployment"), &[WITH_FILES]);
     let founding = steps.iter().take_while(|step| !step.command.contains("key create"));
     let ours = founding.filter(|step| {
         ["quorate", "sudo -u quorate"].iter().any(|ours| step.command.starts_with(ours))
@@ -53,7 +53,7 @@ fn founding_takes_fifteen_commands() {
 
 #[test]
 fn some_test_follows_every_command() {
-    let page = page("deployment");
+    let page = page("operate/deployment");
     let followed = sections(&page, &[ROUTE, GUIDED_FOUNDING].concat());
     assert_eq!(followed.len(), console_steps(&page).len());
 }

@@ -16,12 +16,12 @@ const FOUND: &str = "2. Found";
 const START: &str = "3. Start";
 const MAKE_SAFE: &str = "4. Make it safe";
 const FIRST_KEY: &str = "5. The first key";
-/// The sections of `docs/deployment.md` that only these tests follow.
+/// The sections of `docs/operate/deployment.md` that only these tests follow.
 pub(crate) const GUIDED_FOUNDING: [&str; 4] = [FOUND, START, MAKE_SAFE, FIRST_KEY];
 
 const THREE_DISKS: &str = "Three disks are lost";
 const RANSOMWARE: &str = "Ransomware";
-/// The sections of `docs/recovery.md` that these tests follow.
+/// The sections of `docs/recover/disaster-recovery.md` that these tests follow.
 pub(crate) const GUIDED_RECOVERIES: [&str; 2] = [THREE_DISKS, RANSOMWARE];
 
 const MOST_FOUNDING_COMMANDS: usize = 30;
@@ -39,7 +39,7 @@ fn pages_found_renew_and_recover_a_cluster() {
     reader.must("alice", &format!("printf '{MANDATE}' >>cluster.toml"));
     apply_until_empty(&reader);
 
-    reader.follow(sections(&page("renewal"), &["Renew a node"]));
+    reader.follow(sections(&page("operate/identity-rotation"), &["Renew a node"]));
     assert_decrypts(&reader);
     // The renewal has signed the mandate anew, which may still cool off.
     let plan = reader.must("alice", "quorate plan");
@@ -50,7 +50,7 @@ fn pages_found_renew_and_recover_a_cluster() {
     NODES[..3].iter().for_each(|node| wipe(&mut reader, node, "quorate-node"));
     assert_ne!(reader.run("shop", "quorate decrypt invoice.qrt").0, 0);
     reader.take_counts();
-    let runbook = page("recovery");
+    let runbook = page("recover/disaster-recovery");
     reader.follow_until(sections(&runbook, &[THREE_DISKS]), "quorate apply");
     assert_decrypts(&reader);
     let (code, lacking) = reader.run("alice", "quorate plan --check");
@@ -81,14 +81,14 @@ fn new_coordinator_relays_a_restore() {
         wipe(&mut reader, coordinator, "quorate-coordinator");
     }
     reader.must("coordinator-3", "apt install ./quorate-coordinator_*.deb");
-    reader.follow(sections(&page("recovery"), &[RANSOMWARE]));
+    reader.follow(sections(&page("recover/disaster-recovery"), &[RANSOMWARE]));
     assert_decrypts(&reader);
     assert_has(&reader.must("bob", "quorate cluster status"), "coordinator-3");
 }
 
 /// Follows the founding page, and checks its counts.
 fn found_with_data() -> Option<Reader> {
-    let (mut reader, page) = (Reader::new(&OTHERS)?, page("deployment"));
+    let (mut reader, page) = (Reader::new(&OTHERS)?, page("operate/deployment"));
     reader.follow(sections(&page, &[INSTALL]));
     reader.take_counts();
     reader.follow_until(sections(&page, &[FOUND, START]), "systemctl");

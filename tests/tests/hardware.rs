@@ -97,7 +97,7 @@ fn documented_tpm_key_outlasts_power_cuts() {
     if ["swtpm", "tpm2_unseal"].iter().any(|name| Command::new(name).arg("-v").output().is_err()) {
         return println!("SKIPPED: swtpm or tpm2-tools is not installed, so no TPM was tested");
     }
-    let page = fs::read_to_string(repository().join("docs/hardware.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/operate/hardware.md")).unwrap();
     let block = |start: &str| {
         let from = page.find(start).unwrap();
         page[from..].split("```").next().unwrap()

@@ -1,4 +1,4 @@
-//! Recoveries of whole clusters, by the commands of `docs/recovery.md`.
+//! Recoveries of whole clusters, by the commands of `docs/recover/disaster-recovery.md`.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 

@@ -1,4 +1,4 @@
-//! `docs/reference.md` names every setting and metric of the programs, and no others.
+//! `docs/reference/settings.md` names every setting and metric of the programs, and no others.
 
 use quorate_tests::{Cluster, binary};
 use std::{
@@ -10,9 +10,9 @@ use std::{
     process::Command,
 };
 
-/// The text of `docs/reference.md` between this heading and the next one.
+/// The text of `docs/reference/settings.md` between this heading and the next one.
 fn section(heading: &str) -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/settings.md");
     let text = fs::read_to_string(page).expect("the page is there");
     let (_, after) = text.split_once(&format!("## {heading}\n")).expect("the heading is there");
     after.split("\n## ").next().unwrap_or_default().to_owned()

@@ -1,4 +1,4 @@
-//! Decisions that operators make in the cluster's file, by the steps of `docs/plan.md`.
+//! Decisions that operators make in the cluster's file, by the steps of `docs/operate/configuration-as-code.md`.
 
 use super::{
     Life,

@@ -1,4 +1,4 @@
-//! Rescues and restores, by the steps of `docs/recovery.md`.
+//! Rescues and restores, by the steps of `docs/recover/disaster-recovery.md`.
 
 use super::{Life, commands::CUSTODIANS, reports::committee};
 use crate::{

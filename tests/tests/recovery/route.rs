@@ -55,7 +55,7 @@ impl Route {
 }
 
 pub(super) fn page() -> String {
-    deployment::page("recovery")
+    deployment::page("recover/disaster-recovery")
 }
 
 pub(super) fn line(step: &Step) -> String {
