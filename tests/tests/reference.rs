@@ -1,5 +1,6 @@
-//! `docs/reference/settings.md` names every setting and metric of the programs, and no others.
+//! The reference names every setting and metric of the programs, and no others.
 
+use crate::deployment::page;
 use quorate_tests::{Cluster, binary};
 use std::{
     collections::BTreeSet,
@@ -12,8 +13,7 @@ use std::{
 
 /// The text of `docs/reference/settings.md` between this heading and the next one.
 fn section(heading: &str) -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/settings.md");
-    let text = fs::read_to_string(page).expect("the page is there");
+    let text = page("reference/settings");
     let (_, after) = text.split_once(&format!("## {heading}\n")).expect("the heading is there");
     after.split("\n## ").next().unwrap_or_default().to_owned()
 }
@@ -60,7 +60,7 @@ fn reference_names_every_metric() {
 
     let mut served = metrics(&node);
     served.extend(metrics(&coordinator));
-    assert_eq!(first_column(&section("Metrics")), served);
+    assert_eq!(first_column(&page("reference/metrics")), served);
 }
 
 /// Sets a free address for metrics in a configuration, and returns it.
