@@ -3,19 +3,17 @@
 use crate::board::Reading;
 use quorate_board::{
     VerifiedPosting,
-    cooling::{MUST_WAIT, Stage, Stages, Waits, subject},
+    cooling::{Stage, Stages, Waits, subject},
 };
-use quorate_rpc::{Fault, FaultKind};
+use quorate_rpc::{Fault, reason::Reason};
 use quorate_types::{Format, Hash, NodeIndex};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Returns whether a party refuses something for its cooling-off: the only unmet precondition that
-/// comes with a pause. Nodes up to 0.1.1 say so only in words. Not a stable interface.
+/// Returns whether a party refuses something for its cooling-off. Not a stable interface.
 #[doc(hidden)]
 #[must_use]
 pub fn must_wait(fault: &Fault) -> bool {
-    let is_stated = fault.kind == FaultKind::FailedPrecondition && fault.retry_after.is_some();
-    is_stated || fault.message.contains(MUST_WAIT)
+    Reason::CoolingOff.explains(fault)
 }
 
 /// One order, roster or posting on its way through the cooling-off.

@@ -7,6 +7,7 @@
 //! shares, and a healthy replacement has none.
 
 use crate::share_audit::{Loss, Shortfall};
+use quorate_rpc::reason::Symptom;
 use std::collections::BTreeMap;
 
 /// The members of one epoch, by what they contribute to it.
@@ -171,9 +172,8 @@ impl Obstacle {
             (_, _, "rolled_back" | "cloned") => Self::Barred,
             (_, "quarantined", _) => Self::Waiting,
             (_, "wrong clock", _) => Self::WrongClock,
-            // The status has no field for these two, and released parties use the same words.
-            (_, "serving", _) if detail.contains(WRONG_CLOCK_DETAIL) => Self::WrongClock,
-            (_, "serving", _) if detail.contains(FULL_DISK_DETAIL) => Self::FullDisk,
+            (_, "serving", _) if Symptom::WrongClock.is_in(detail) => Self::WrongClock,
+            (_, "serving", _) if Symptom::FullDisk.is_in(detail) => Self::FullDisk,
             (_, "serving", _) => return None,
             _ => Self::Stopping,
         })
@@ -215,13 +215,11 @@ impl FromIterator<(u32, Obstacle)> for Obstacles {
 }
 
 /// The phrase in the status of a node whose clock is far from the others'.
-pub const WRONG_CLOCK_DETAIL: &str = "it refuses requests and schedules";
+pub const WRONG_CLOCK_DETAIL: &str = Symptom::WrongClock.phrase();
 
 /// The phrase in the status of a node that an overdue schedule waits for. It names no key, because
 /// every client may read the status.
-pub const OVERDUE_DETAIL: &str = "holds up an overdue refresh or rotation";
-/// The phrase in the status of a node that cannot write its audit log.
-const FULL_DISK_DETAIL: &str = "the disk is full";
+pub const OVERDUE_DETAIL: &str = Symptom::Overdue.phrase();
 
 #[cfg(test)]
 mod tests {

@@ -12,6 +12,8 @@
 //! * [`OutsideWitness`] asks a witness outside the cluster to cosign a log.
 //! * [`Failover`] finds one of several equivalent servers that answers.
 
+#[doc(hidden)]
+pub mod absence;
 /// Not a stable interface: it serves the other crates of Quorate.
 #[doc(hidden)]
 pub mod authority;

@@ -44,6 +44,8 @@ mod names;
 mod pipeline;
 mod pulse;
 mod reach;
+#[doc(hidden)]
+pub mod reason;
 mod release;
 mod reservation;
 /// Not a stable interface.

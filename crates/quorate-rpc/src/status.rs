@@ -4,7 +4,13 @@
 //! connection as any of three codes. So this module lists the codes that are *decisions*, which a
 //! retry would not change, and treats all others as outages.
 
-use crate::{channel::DialError, fields::FieldError, timing, v1::PipelineStatus};
+use crate::{
+    channel::DialError,
+    fields::FieldError,
+    reason::{self, Reason},
+    timing,
+    v1::PipelineStatus,
+};
 use std::{error::Error, fmt, time::Duration};
 use tonic::{Code, Status, metadata::MetadataValue};
 
@@ -145,27 +151,24 @@ pub struct Fault {
     pub retry_after: Option<Duration>,
 }
 
-/// Clients show at most 80 characters of a reason.
-const NOT_COSIGNED: &str = "withheld its answer: fewer nodes cosigned its log than the key demands";
-
 impl Fault {
     /// Creates the fault of a node that withholds its answer for lack of cosignatures.
     #[must_use]
     pub fn not_cosigned() -> Self {
-        Self::new(FaultKind::FailedPrecondition, NOT_COSIGNED)
+        Reason::NotCosigned.fault(FaultKind::FailedPrecondition, "")
     }
 
     /// Returns the constant text for `NodeFailure.reason`.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         // Only our own constants are passed on, never a text that a node has chosen.
-        match self.kind {
-            _ if self.message == NOT_COSIGNED => NOT_COSIGNED,
+        match Reason::from_fault(self) {
+            Some(Reason::NotCosigned) => Reason::NotCosigned.phrase(),
             // The wire has one code for both, but a node in quarantine is running.
-            FaultKind::Unavailable if self.message.starts_with("in quarantine") => {
+            Some(Reason::Quarantined) if self.kind == FaultKind::Unavailable => {
                 FaultKind::Quarantined.as_str()
             }
-            kind => kind.as_str(),
+            _ => self.kind.as_str(),
         }
     }
 
@@ -190,9 +193,10 @@ impl Fault {
     /// Creates the refusal for an identity that the cluster does not know.
     #[must_use]
     pub fn stranger() -> Self {
-        Self::denied(
-            "this identity is no operator's and no client's, or was revoked: an operator makes it known with `quorate \
-             client add`, an issuer with a new statement",
+        Reason::UnknownClient.fault(
+            FaultKind::PermissionDenied,
+            ", or was revoked: an operator makes it known with `quorate client add`, an issuer \
+             with a new statement",
         )
     }
 
@@ -208,9 +212,8 @@ impl Fault {
     /// Creates the refusal for a client that asks about a key without a grant.
     #[must_use]
     pub fn not_granted() -> Self {
-        Self::denied(
-            "this key is not granted to this client: an operator does that with `quorate key grant`",
-        )
+        let advice = ": an operator does that with `quorate key grant`";
+        Reason::NotGranted.fault(FaultKind::PermissionDenied, advice)
     }
 
     /// Creates the fault for an outage.
@@ -269,7 +272,11 @@ impl From<FieldError> for Status {
 
 impl From<Fault> for Status {
     fn from(fault: Fault) -> Self {
+        let reason = Reason::from_fault(&fault);
         let mut status = Self::new(fault.kind.code(), fault.message);
+        if let Some(reason) = reason {
+            reason.write(status.metadata_mut());
+        }
         if let Some(pause) = fault.retry_after {
             let millis = u64::try_from(pause.as_millis()).unwrap_or(timing::MAX_RETRY_PAUSE_MILLIS);
             status.metadata_mut().insert(PUSHBACK, MetadataValue::from(millis));
@@ -295,7 +302,7 @@ impl From<&Status> for Fault {
         let pause = status.metadata().get(PUSHBACK).and_then(|v| v.to_str().ok()?.parse().ok());
         Self {
             kind: FaultKind::from_code(status.code()),
-            message: printable(status.message()),
+            message: printable(&reason::with_stated(status.metadata(), status.message())),
             // The peer chooses the pause, so it is capped.
             retry_after: pause
                 .map(|ms: u64| Duration::from_millis(ms.min(timing::MAX_RETRY_PAUSE_MILLIS))),

@@ -13,6 +13,7 @@ use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, Peer, PipelineHandler, Unserved,
     haste::asks_for_quorum,
+    reason::Reason,
     v1::{
         EvaluateRequest, EvaluateResponse, GetKeyRequest, GetKeyResponse, GetRosterRequest,
         GetRosterResponse, KeyStateRequest, KeyStateResponse, ListKeysRequest, ListKeysResponse,
@@ -58,7 +59,7 @@ impl Keys for KeysService {
         // A client needs no grant here, because encrypting and verifying use only the record.
         let check = async {
             match self.0.readers.reader_for_key(caller, &name, deadline).await {
-                Err(fault) if fault == Fault::not_granted() => Ok(true),
+                Err(fault) if Reason::NotGranted.explains(&fault) => Ok(true),
                 reader => reader.map(|_| false),
             }
         };

@@ -3,9 +3,10 @@
 use super::{KeyDirectory, agreement::Shown};
 use crate::{nodes::postman::Lookup, timing};
 use quorate_host::sync::lock;
-use quorate_quorum::{Outcome, reads::Read};
+use quorate_quorum::{Outcome, absence::Absence, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded, haste,
+    reason::Reason,
     v1::{GetKeyRequest, GetKeyResponse, node_client::NodeClient},
 };
 use quorate_types::{
@@ -165,7 +166,8 @@ impl KeyDirectory {
     /// Fetches the records of a key version from the nodes.
     ///
     /// # Errors
-    /// `NOT_FOUND` when nodes answered and none knows it, `UNAVAILABLE` when none answered.
+    /// `NOT_FOUND` when nodes answered and none knows it, `UNAVAILABLE` when none answered. The
+    /// reason of the first says whether the other nodes may hold it.
     pub(crate) async fn fresh_record(
         &self,
         name: &KeyName,
@@ -187,6 +189,12 @@ impl KeyDirectory {
             return Ok(self.records.keep(key));
         }
         let is_unknown = outcome.answers.iter().any(|(_, answer)| answer.records.is_none());
+        let ordered = outcome.answers.iter().filter_map(|(_, answer)| answer.ordered);
+        let absence = Absence {
+            nodes: self.nodes.cluster().roster().nodes.len(),
+            answered: outcome.answers.len(),
+            unordered: ordered.filter(|highest| *highest < version.max(1)).count(),
+        };
         // Most nodes send the same bytes, which are verified only once.
         let mut shown: Vec<(NodeIndex, GetKeyResponse)> = Vec::new();
         for (node, answer) in outcome.answers {
@@ -214,9 +222,8 @@ impl KeyDirectory {
         if let Some(key) = newest(requested.collect()) {
             return Ok(self.records.keep(key));
         }
-        // An unreachable node may know the key, but then too few of its members answer to use it.
         if is_unknown {
-            return Err(unknown(name));
+            return Err(absence.doubt(name).unwrap_or_else(|| unknown(name)));
         }
         Err(Fault::unavailable("no node could be asked for the key"))
     }
@@ -269,7 +276,7 @@ impl KeyDirectory {
                 {
                     return shown(answer, None);
                 }
-                ask_node(channel, request, read, deadline).await
+                ask_node(channel, request, deadline).await
             }
         };
         let mut verified = None;
@@ -313,13 +320,11 @@ impl KeyDirectory {
 async fn ask_node(
     channel: Channel,
     request: GetKeyRequest,
-    read: Read,
     deadline: Deadline,
 ) -> Result<Shown, Fault> {
     let mut request = deadline.request(request)?;
-    if read == Read::Lookup {
-        haste::ask_for_quorum(request.metadata_mut());
-    }
+    // The ordered version also tells an unknown key from one whose members are down.
+    haste::ask_for_quorum(request.metadata_mut());
     let answer = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES).get_key(request).await;
     let metadata = answer.as_ref().map_or_else(|status| status.metadata(), |ok| ok.metadata());
     let ordered = haste::stated_ordered(metadata);
@@ -335,6 +340,5 @@ fn shown(answer: Result<GetKeyResponse, Fault>, ordered: Option<u32>) -> Result<
 
 /// Returns the fault for a key version that no node shows.
 pub(crate) fn unknown(name: &KeyName) -> Fault {
-    let text = format!("no node that answered knows the key {name} in this version");
-    Fault::new(FaultKind::NotFound, text)
+    Reason::UnknownKey.fault(FaultKind::NotFound, &format!(" {name} in this version"))
 }
