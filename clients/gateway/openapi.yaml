@@ -2240,6 +2240,34 @@ components:
         message:
           type: string
           description: for people
+        code:
+          type: string
+          description: 'the stable code, such as unknown_key or frozen: see docs/reference/errors.md'
+        fields:
+          type: object
+          additionalProperties: true
+          description: what the error is about
+        retryable:
+          type: boolean
+          description: whether the same call may succeed later
+        remedy:
+          type: object
+          nullable: true
+          required:
+          - command
+          - argv
+          - needs_input
+          properties:
+            command:
+              type: string
+              description: a line for a shell
+            argv:
+              type: array
+              items:
+                type: string
+            needs_input:
+              type: boolean
+              description: whether a person must decide or fill in a value
         approval:
           $ref: '#/components/schemas/MissingApproval'
     MissingApproval:

@@ -60,7 +60,20 @@ def error_schemas() -> dict[str, Any]:
     def text(description: str) -> dict[str, str]:
         return {"type": "string", "description": description}
 
-    error = {"error": text(ERRORS), "message": text("for people"), "approval": reference("MissingApproval")}
+    remedy = {
+        "command": text("a line for a shell"),
+        "argv": {"type": "array", "items": {"type": "string"}},
+        "needs_input": {"type": "boolean", "description": "whether a person must decide or fill in a value"},
+    }
+    error = {
+        "error": text(ERRORS),
+        "message": text("for people"),
+        "code": text("the stable code, such as unknown_key or frozen: see docs/reference/errors.md"),
+        "fields": {"type": "object", "additionalProperties": True, "description": "what the error is about"},
+        "retryable": {"type": "boolean", "description": "whether the same call may succeed later"},
+        "remedy": {"type": "object", "nullable": True, "required": list(remedy), "properties": remedy},
+        "approval": reference("MissingApproval"),
+    }
     missing = {"state": text(STATES), "id": text("the request for approval; empty if there is none")}
     return {
         "Error": {"type": "object", "required": ["error", "message"], "properties": error},

@@ -310,6 +310,13 @@ def test_mistakes_are_named(api: Api, keys: dict[str, str]) -> None:
         assert (code, json.loads(body)["error"]) == (status, error), body
 
 
+def test_grpc_errors_have_a_code(api: Api) -> None:
+    with pytest.raises(grpc.RpcError) as error:
+        api.stub.Encrypt(api.messages.EncryptRequest(key="mistyped"), timeout=PATIENCE)
+    facts = dict(error.value.trailing_metadata())
+    assert (facts["quorate-error-code"], facts["quorate-retryable"]) == ("unknown_key", "false")
+
+
 @pytest.mark.parametrize(("size", "piece"), [(0, 1), (1000, 7), (20 * MIB + 1, MIB)])
 def test_streams_of_both_protocols_agree(api: Api, keys: dict[str, str], size: int, piece: int) -> None:
     key = keys["decrypt"]

@@ -173,7 +173,7 @@ impl Client {
         let name = key_name(name)?;
         match self.0.newest_key(&name, false).await {
             // The name may be an alias, unless it is pinned as the name of a key.
-            Err(error @ Error::UnknownKey { .. }) if self.0.newest_pin(&name)?.is_none() => {
+            Err(error) if error.is_key_unseen() && self.0.newest_pin(&name)?.is_none() => {
                 match self.0.resolve(&name).await? {
                     Some(key) => self.0.newest_key(&key, false).await,
                     None => Err(error),
@@ -210,7 +210,7 @@ impl Client {
         let name = key_name(name)?;
         match self.0.key_version(&name, version).await {
             // A pinned name is never tried as an alias, or a false "not found" could redirect it.
-            Err(error @ Error::UnknownKey { .. }) if self.0.newest_pin(&name)?.is_none() => {
+            Err(error) if error.is_key_unseen() && self.0.newest_pin(&name)?.is_none() => {
                 match self.0.resolve(&name).await? {
                     Some(key) => self.0.key_version(&key, version).await,
                     None => Err(error),
@@ -230,7 +230,7 @@ impl Client {
             match self.0.key_version(newest.name(), version).await {
                 Ok(key) => versions.push(key),
                 // This version's ceremony never finished, and the next version replaced it.
-                Err(Error::UnknownKey { .. }) => {}
+                Err(error) if error.is_key_unseen() => {}
                 Err(error) => return Err(error),
             }
         }

@@ -1,16 +1,20 @@
 //! The errors of the SDK, and the parties that they name.
 
 mod ciphertext;
+#[doc(hidden)]
+pub mod codes;
+mod diagnosis;
 pub(crate) mod home;
 mod import;
 pub(crate) mod kind;
 mod pin;
 pub(crate) mod refusal;
+pub(crate) mod released;
 mod replaced;
 
 pub use self::{ciphertext::CiphertextError, home::HomeError, import::ImportError, pin::PinError};
 
-use quorate_rpc::{Fault, FaultKind};
+use quorate_rpc::{Fault, FaultKind, reason::Reason};
 use quorate_types::{
     CertificateError, CodecError, Jurisdiction, KeyFileError, KeyName, KeyVersion, NodeIndex,
     Operation, OrderError, PartyName, Purpose, RefusalReason, Roster, RosterError, Why,
@@ -90,7 +94,8 @@ impl fmt::Display for Culprit {
     }
 }
 
-/// The failure of an operation. It displays as one line for people; programs use [`Error::kind`].
+/// The failure of an operation. It displays as one line for people; programs use [`Error::kind`]
+/// or [`Error::code`].
 #[derive(Debug, Error)]
 pub enum Error {
     /// Nodes signed refusals, and too few others remain for a quorum.
@@ -270,6 +275,15 @@ impl Error {
         matches!(self, Self::Party { fault, .. } if fault.kind == FaultKind::PermissionDenied)
     }
 
+    /// Returns whether no node that answered has the key, whether or not the others may. Not a stable
+    /// interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_key_unseen(&self) -> bool {
+        matches!(self, Self::UnknownKey { .. })
+            || matches!(self, Self::Party { fault, .. } if Reason::KeyUnreachable.explains(fault))
+    }
+
     /// Ranks errors by how much they explain. Among several parties' errors the highest is
     /// reported.
     pub(crate) fn weight(&self) -> u8 {
@@ -278,7 +292,7 @@ impl Error {
             Self::Refused { .. } => 4,
             Self::NoQuorum { .. } => 3,
             // A party that responds explains more than an unreachable one.
-            Self::Party { fault, .. } => u8::from(!is_silence(fault.kind)),
+            Self::Party { fault, .. } => u8::from(!is_silence(fault.kind) || self.is_key_unseen()),
             _ => 2,
         }
     }
@@ -299,7 +313,11 @@ impl Error {
         Self::Party { party, fault: Fault { message, ..fault } }
     }
 
-    pub(crate) fn party(party: &str, fault: Fault) -> Self {
+    pub(crate) fn party(party: &str, mut fault: Fault) -> Self {
+        // On the wire this outage is "not found", as earlier clients expect.
+        if Reason::KeyUnreachable.explains(&fault) {
+            fault.kind = FaultKind::Unavailable;
+        }
         Self::Party { party: party.to_owned(), fault }
     }
 

@@ -19,7 +19,7 @@
 //! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
 //! | show who holds a key | [`Client::custody`], [`Client::canaries`], [`Operator::prove_shares`] |
 //! | start with an OIDC token in place of a secret | [`Workload`] |
-//! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
+//! | react to failures | [`Error::kind`], [`Error::code`], [`Error::is_retryable`] |
 //! | create, rotate, grant and reshare keys | [`admin`] |
 //! | review, sign and submit with several operators | [`ordering`] |
 //! | back up keys to offline custodians | [`backup`] |
@@ -75,6 +75,8 @@ pub use disk::{
     statements::StatementError,
 };
 pub use error::{CiphertextError, Culprit, Error, Missing, NodeRef, PinError, kind::ErrorKind};
+#[doc(hidden)]
+pub use error::{codes as error_codes, released::MissingCause};
 pub use evidence::{audit, custody, log, tail::LogTail, witnesses};
 pub use formats::{FormatError, SignatureFileError, jws, minisign, ssh, x509};
 pub use key::{Key, ecdsa, encryption_key::EncryptionKey, verifying_key::VerifyingKey};

@@ -26,7 +26,7 @@ pub(crate) use quorum::{Partials, Quorum};
 
 use crate::{
     client::{Client, Inner},
-    error::{CiphertextError, Error, NodeRef, kind},
+    error::{CiphertextError, Error, NodeRef, released},
     key::Key,
     network::{
         failover::{Failures, more_informative},
@@ -242,6 +242,11 @@ impl Client {
                 _ if self.has_missed_roster(transport, &cluster, &error).await => continue,
                 // The hint was false or the record is withheld. Repeating the work would not help.
                 Ok(_) => return Err(Failed::Moved(self.explain_pin(transport, &key, error).await)),
+                // A revoked client is shown no newer record, so it cannot verify the refusals of
+                // new nodes. That is no evidence against the coordinator.
+                Err(denial) if denial.is_denied() && error.may_succeed_elsewhere() => {
+                    return Err(Failed::Moved(denial));
+                }
                 Err(fault) => return Err(Failed::Moved(more_informative(error, fault))),
             };
             // A void version was created again. A ciphertext shows which key it is under, but a
@@ -254,7 +259,7 @@ impl Client {
             tracing::debug!(epoch = newer.public().epoch.number, "the shares have moved");
             key = newer;
         }
-        Err(Error::Invalid(kind::SHARES_KEEP_MOVING.into()).into())
+        Err(Error::Invalid(released::SHARES_KEEP_MOVING.into()).into())
     }
 
     /// Returns whether `error` accuses somebody by a roster whose nodes have changed since.

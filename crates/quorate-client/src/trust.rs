@@ -27,7 +27,7 @@ use crate::{
     },
 };
 use quorate_host::sync;
-use quorate_rpc::{Deadline, Fault, FaultKind};
+use quorate_rpc::{Deadline, Fault, FaultKind, reason::Reason};
 use quorate_types::{
     CertificateError, Cluster, EpochName, Format, KeyName, KeyRecord, KeyVersion, OrderError,
     RosterError, SignedRoster,
@@ -81,7 +81,7 @@ impl Inner {
             match self.fresh_version(name, version).await {
                 Ok(key) => versions.push(key),
                 // This version's ceremony never finished, and the next version replaced it.
-                Err(Error::UnknownKey { .. }) => {}
+                Err(error) if error.is_key_unseen() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -137,7 +137,10 @@ impl Inner {
         let records = match shown {
             Err(fault) if fault.kind == FaultKind::NotFound => {
                 self.review_missing_key(transport, name).await;
-                return Err(Error::UnknownKey { name: name.clone(), version });
+                return Err(match Reason::KeyUnreachable.explains(&fault) {
+                    true => Error::party(&party, fault),
+                    false => Error::UnknownKey { name: name.clone(), version },
+                });
             }
             other => other.map_err(|fault| Error::party(&party, fault))?,
         };

@@ -1,7 +1,10 @@
 //! The errors of administration.
 
 use super::KeyMoves;
-use crate::error::Error;
+use crate::error::{
+    Error,
+    codes::{self, Diagnostic},
+};
 use quorate_crypto::MAX_COMMITTEE;
 use quorate_types::{
     GroupName, Hash, KeyName, KeyVersion, Millis, NodeIndex, OrderError, PartyName,
@@ -204,5 +207,40 @@ impl From<AdminError> for Error {
             }
             _ => Self::Invalid(error.to_string()),
         }
+    }
+}
+
+impl AdminError {
+    /// Returns the error's stable code, like [`Error::code`].
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        self.diagnostic().code.name
+    }
+
+    /// Returns the code with its fields and its remedy. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn diagnostic(&self) -> Diagnostic {
+        let (code, key) = match self {
+            Self::Call(error) => return error.diagnostic(),
+            Self::Unproven(..) | Self::TooFewServing { .. } => (&codes::NO_QUORUM, None),
+            Self::NoKey(key) => (&codes::UNKNOWN_KEY, Some(key)),
+            Self::KeyExists(key) => (&codes::KEY_EXISTS, Some(key)),
+            Self::KeyDestroyed(key) => (&codes::DESTROYED, Some(key)),
+            Self::PendingDeletion(key, _) => (&codes::PENDING_DELETION, Some(key)),
+            Self::UnknownClient(..) => (&codes::UNKNOWN_CLIENT, None),
+            Self::UnknownNode(..) | Self::UnknownGroup(_) | Self::UnknownOrder(_) => {
+                (&codes::NOT_FOUND, None)
+            }
+            Self::Stale(_) | Self::Replaced { .. } => (&codes::REJECTED, None),
+            Self::NotStored(_) => (&codes::IO, None),
+            Self::Agent(_)
+            | Self::HeadWithheld(_)
+            | Self::NotMoved
+            | Self::NotRepaired { .. }
+            | Self::KeyLost { .. } => (&codes::FAILED, None),
+            _ => (&codes::INVALID_INPUT, None),
+        };
+        Diagnostic::new(code).with_some("key", key)
     }
 }

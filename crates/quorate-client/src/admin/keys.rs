@@ -281,7 +281,7 @@ impl Admin<'_> {
         let enough = match self.operator.key_in_force(&name).await {
             Ok(_) => return true,
             // Fewer than the threshold cannot have the key without a node that has answered.
-            Err(Error::UnknownKey { .. }) => key.threshold.max(1) as usize,
+            Err(error) if error.is_key_unseen() => key.threshold.max(1) as usize,
             Err(_) => 1,
         };
         // Absent members may hold the proof of its creation.

@@ -6,7 +6,7 @@ use crate::{
         detour::DetourFile, home::Home, journal::Journal, owner_rule::OwnerPin, pins::Pins,
         statements::Statements,
     },
-    error::{Error, kind},
+    error::{Error, released},
     network::{api::NodesTransport, routes::Routes, transport::Transport},
     operation::{ecdsa::stock::Stocks, rsa::absences::Absences, sign::pool::NoncePool},
     request::{
@@ -291,5 +291,5 @@ impl ClientBuilder {
 }
 
 fn missing(what: &str) -> Error {
-    Error::Invalid(format!("{}, or {what} of its own", kind::NO_HOME))
+    Error::Invalid(format!("{}, or {what} of its own", released::NO_HOME))
 }

@@ -61,7 +61,8 @@ impl Inner {
     fn was_behind<'a>(&'a self, known: &'a Cluster, error: &'a Error) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             if !matches!(error, Error::Verification { .. }) {
-                return error.is_outage() && self.find_parties(known, error).await;
+                let is_silence = error.is_outage() && !error.is_key_unseen();
+                return is_silence && self.find_parties(known, error).await;
             }
             // An answer that contradicts a pin is honest if a newer seal has voided that pin.
             if let Err(error) = self.refresh_roster().await {
@@ -74,6 +75,7 @@ impl Inner {
     /// Adds advice to the error of a call for which no party was reachable.
     pub(crate) fn explain_outage(&self, error: Error) -> Error {
         let error = match self.routes.coordinators_asked() {
+            _ if error.is_key_unseen() => error,
             Some(asked) => error.with_outage_advice(asked),
             None if self.routes.dials_roster() => error.with_roster_advice(),
             None => error,

@@ -1,6 +1,6 @@
 //! The classification of errors that programs act on.
 
-use super::Error;
+use super::{Error, released};
 use crate::timing::now;
 use quorate_rpc::FaultKind;
 use quorate_types::{RefusalReason, Why};
@@ -132,20 +132,6 @@ impl ErrorKind {
             | FaultKind::Quarantined => Self::Unavailable,
         }
     }
-
-    /// Classifies an [`Error::Invalid`]. Programs match on all variants of `Error`, so it cannot
-    /// get new ones for the few failures in this variant that are not the caller's fault.
-    fn from_message(message: &str) -> Self {
-        match message {
-            SHARES_KEEP_MOVING | SIGNERS_KEEP_FAILING | TOO_FEW_NONCES => Self::Unavailable,
-            NO_COORDINATOR => Self::Setup,
-            _ if message.starts_with(NO_HOME) => Self::Setup,
-            _ if message.starts_with(VOID_VERSION) => Self::UnknownKey,
-            _ if message.starts_with(WAITS) => Self::Waiting,
-            _ if message.starts_with(INTERNAL) => Self::Internal,
-            _ => Self::InvalidInput,
-        }
-    }
 }
 
 impl fmt::Display for ErrorKind {
@@ -168,7 +154,7 @@ impl Error {
             }
             Self::Refused { reason, .. } => ErrorKind::from_refusal(*reason),
             Self::Party { fault, .. } => ErrorKind::from_fault(fault.kind),
-            Self::Invalid(message) => ErrorKind::from_message(message),
+            Self::Invalid(message) => released::kind_of_invalid(message),
             Self::WrongPurpose { .. } => ErrorKind::WrongPurpose,
             Self::NoQuorum { .. } => ErrorKind::NoQuorum,
             Self::Verification { .. } | Self::Roster(_) => ErrorKind::Tampering,
@@ -201,23 +187,4 @@ impl Error {
         // `retry_at` comes from the nodes' clocks. No wait needs to be longer than one window.
         Some(remaining.min(Duration::from_millis(window.length())))
     }
-
-    /// Creates the error for a state that only a bug of this crate can cause.
-    pub(crate) fn internal(cause: impl fmt::Display) -> Self {
-        Self::Invalid(format!("{INTERNAL}{cause}"))
-    }
 }
-
-pub(crate) const SHARES_KEEP_MOVING: &str = "the shares of the key keep moving; try again";
-pub(crate) const SIGNERS_KEEP_FAILING: &str =
-    "no set of nodes signs together: each time another one fails; try again";
-pub(crate) const TOO_FEW_NONCES: &str = "the nodes drew nonces, but no t of them enough; try again";
-pub(crate) const NO_COORDINATOR: &str = "no coordinator is known: the roster names none";
-pub(crate) const NO_HOME: &str = "a client needs a home directory";
-pub(super) const VOID_VERSION: &str = "the version is lost: ";
-pub(crate) const WAITS: &str = "cooling-off: ";
-const INTERNAL: &str = "internal error: ";
-
-/// Ends the reason of each node whose answer would decide between a liar and a wrong item.
-pub(crate) const UNDECIDED: &str =
-    " (its answer is needed to tell a wrong context or a damaged ciphertext from a lying node)";

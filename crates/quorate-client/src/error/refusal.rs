@@ -4,10 +4,13 @@
 //! name all its fields. This module keeps the details of the newest refusals instead, under the
 //! heap address of the error's list of nodes. That address stays the same while the error exists,
 //! and no two errors share it. An error without details displays its reason alone.
+//!
+//! The list only carries details across the released signatures, which return `Error`. Whoever keeps
+//! a failure for longer keeps its diagnostic.
 
 use crate::error::NodeRef;
 use quorate_host::sync;
-use quorate_types::{NodeIndex, RefusalReason, Why};
+use quorate_types::{KeyName, KeyVersion, NodeIndex, RefusalReason, Why};
 use std::{
     collections::VecDeque,
     sync::{Mutex, MutexGuard},
@@ -33,6 +36,8 @@ pub(crate) struct Details {
     /// The milliseconds by which the nodes' clocks are ahead of the client's, if they refused the
     /// request for its time.
     pub(crate) clock_ahead: Option<i64>,
+    /// The key version that the request names.
+    pub(crate) key: Option<(KeyName, KeyVersion)>,
 }
 
 /// Returns the median; the upper one for an even number of values.
@@ -71,7 +76,7 @@ pub(crate) fn details(nodes: &[NodeRef]) -> Details {
 
 /// Describes a refusal. An unmet condition or a wrong clock is more specific than the reason.
 pub(crate) fn rule(reason: RefusalReason, nodes: &[NodeRef]) -> String {
-    let Details { unmet, clock_ahead } = details(nodes);
+    let Details { unmet, clock_ahead, .. } = details(nodes);
     unmet
         .map(|why| why.to_string())
         .or_else(|| clock_ahead.and_then(wrong_clock))
@@ -120,7 +125,7 @@ mod tests {
             jurisdictions: Vec::new(),
         };
         let nodes: Vec<NodeRef> = (1..=3).map(node).collect();
-        note(&nodes, Details { unmet: None, clock_ahead: median(ahead.into_iter()) });
+        note(&nodes, Details { clock_ahead: median(ahead.into_iter()), ..Details::default() });
         Error::Refused { reason: RefusalReason::Expired, nodes, item: None }
     }
 

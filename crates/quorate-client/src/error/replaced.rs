@@ -1,8 +1,7 @@
 //! The errors of a client whose parties or keys were replaced, as in a recovery.
 
-use super::{Error, is_silence, kind};
+use super::{Error, is_silence, released::MissingCause};
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{KeyName, KeyVersion};
 
 /// The advice for a client that has reached nobody, and has found no newer roster.
 pub(super) const ROSTER_ADVICE: &str = "If the cluster has moved or was recovered, this home may need a newer roster.json from an operator";
@@ -12,10 +11,7 @@ impl Error {
     pub(crate) fn met_stranger(&self) -> bool {
         match self {
             Self::Party { fault, .. } => fault.kind == FaultKind::WrongPeer,
-            Self::NoQuorum { missing, .. } => {
-                missing.iter().any(|node| node.reason == FaultKind::WrongPeer.as_str())
-            }
-            _ => false,
+            _ => self.misses_node(MissingCause::Fault(FaultKind::WrongPeer)),
         }
     }
 
@@ -28,14 +24,5 @@ impl Error {
             }
             other => other,
         }
-    }
-
-    /// Creates the error for a key version whose birth the newest seal voids.
-    pub(crate) fn void_version(name: &KeyName, version: KeyVersion) -> Self {
-        Self::Invalid(format!(
-            "{}key {name} version {version} is not among those that operators kept when they \
-             recovered or sealed the cluster; look the key up again for its newest version",
-            kind::VOID_VERSION
-        ))
     }
 }

@@ -1,6 +1,6 @@
 //! Asking several parties in turn, and choosing the error to report if all of them fail.
 
-use crate::error::{Error, kind};
+use crate::error::{Error, released};
 
 /// Asks each party in turn, and returns the first success.
 ///
@@ -46,7 +46,7 @@ impl Failures {
     /// Returns the error to report after no party succeeded.
     pub(crate) fn into_error(self) -> Error {
         // No success and no failure: there was no party to ask.
-        self.0.unwrap_or_else(|| Error::Invalid(kind::NO_COORDINATOR.into()))
+        self.0.unwrap_or_else(|| Error::Invalid(released::NO_COORDINATOR.into()))
     }
 }
 

@@ -131,7 +131,7 @@ impl Lookout {
             return false;
         }
         // Working clusters give such answers every day, so they must not wait for a silent party.
-        let is_answer = matches!(error, Error::UnknownKey { .. })
+        let is_answer = error.is_key_unseen()
             || matches!(error, Error::Party { fault, .. } if fault.kind.is_decision());
         let mut left = self.contacts();
         left.retain(|(_, contact)| contact.left_at().is_some_and(|at| at >= since));

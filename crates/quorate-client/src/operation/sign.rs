@@ -13,7 +13,7 @@ pub(crate) mod versions;
 
 use crate::{
     client::Client,
-    error::{Error, kind},
+    error::{Error, released},
     key::Key,
     network::transport::BoxFuture,
     request::{Call, Collection, Exact, Failed, Work, max_items, report::Report},
@@ -296,7 +296,7 @@ async fn attempt(
         // The other pooled nonces of these nodes would probably fail the same way.
         failed.into_iter().for_each(|node| call.client.nonces.forget(&id, node));
     }
-    Err(Error::Invalid(kind::SIGNERS_KEEP_FAILING.into()).into())
+    Err(Error::Invalid(released::SIGNERS_KEEP_FAILING.into()).into())
 }
 
 /// Returns `t` nodes with `need` nonce pairs each, from the pool or from new requests.
@@ -333,7 +333,7 @@ async fn signers(
         // Prefer the same nodes as before, so that `t` of them reach the needed number.
         before = Some(stock(call, count, before.as_ref()).await?);
     }
-    Err(Error::Invalid(kind::TOO_FEW_NONCES.into()).into())
+    Err(Error::Invalid(released::TOO_FEW_NONCES.into()).into())
 }
 
 /// Adds nonces of `t` nodes to the pool, and returns these nodes.

@@ -15,10 +15,10 @@ pub use settled::Settled;
 
 use super::Operator;
 use crate::{
-    error::Error,
+    error::{Error, released::MissingCause},
     timing::{CALL_TIMEOUT, PROBE_TIMEOUT},
 };
-use quorate_quorum::{Pool, authority::OLDER_RELEASE};
+use quorate_quorum::Pool;
 use quorate_rpc::{
     Deadline, Fault, FaultKind,
     v1::{AskNodesRequest, AskNodesResponse},
@@ -42,7 +42,9 @@ struct Answers<T> {
 impl<T> Answers<T> {
     /// Returns whether a node is said to run a release that answers no such question.
     fn has_older_release(&self) -> bool {
-        self.reasons.values().any(|reason| reason == OLDER_RELEASE)
+        self.reasons
+            .values()
+            .any(|reason| MissingCause::from_reason(reason) == MissingCause::OlderRelease)
     }
 }
 

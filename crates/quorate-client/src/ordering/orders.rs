@@ -123,7 +123,7 @@ impl Ordering<'_> {
                     .contains(&order.hash()))
             }
             // The order may be the one that creates the key.
-            Err(Error::UnknownKey { .. }) => Ok(false),
+            Err(error) if error.is_key_unseen() => Ok(false),
             Err(error) => Err(error),
         }
     }

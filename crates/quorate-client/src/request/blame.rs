@@ -181,6 +181,7 @@ impl Call<'_> {
         let details = Details {
             unmet: median(majority().filter_map(|r| self.unmet.get(&r.node).cloned())),
             clock_ahead: median(majority().filter(|_| for_time).filter_map(ahead)),
+            key: Some((self.key.name().clone(), self.key.version())),
         };
         refusal::note(&nodes, details);
         let item = majority().find_map(|r| r.item).map(usize::from);

@@ -1,7 +1,10 @@
 //! The collection of answers of one epoch from `t` nodes, however the other nodes behave.
 
 use crate::{
-    error::{Error, Missing, kind::UNDECIDED},
+    error::{
+        Error, Missing,
+        released::{MissingCause, UNDECIDED},
+    },
     network::{
         api::node_index,
         transport::{Details, Replies, Reply, ReplyOutcome},
@@ -27,9 +30,6 @@ use zeroize::Zeroizing;
 /// The limit for rounds of one request. Each round settles one of at most 64 members, or uses one
 /// of a few pauses.
 const MAX_ROUNDS: usize = 70;
-
-/// The reason that coordinators give for a node that has refused for overload.
-const OVERLOADED: &str = FaultKind::ResourceExhausted.as_str();
 
 impl Call<'_> {
     /// Marks the nodes as liars whose proved partials differ from their earlier, unproved ones.
@@ -61,7 +61,7 @@ impl Call<'_> {
     pub(crate) fn without_signers(&self) -> Failed {
         let needed = self.threshold();
         let got = self.candidates().count();
-        let overloaded = self.failed.values().filter(|reason| *reason == OVERLOADED).count();
+        let overloaded = self.failed.values().filter(|reason| is_overload(reason)).count();
         let error = self.blame().unwrap_or_else(|| {
             if overloaded > 0 && got + overloaded >= needed {
                 return self.overload();
@@ -271,7 +271,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                 return Ok(());
             }
             // Asking an overloaded node again would add to its load.
-            for (node, reason) in self.failures.iter().filter(|(_, reason)| *reason == OVERLOADED) {
+            for (node, reason) in self.failures.iter().filter(|(_, reason)| is_overload(reason)) {
                 self.call.failed.insert(*node, reason.clone());
             }
             // Another round with the same nodes would end the same way.
@@ -561,7 +561,7 @@ impl<'c, 'a> Collection<'c, 'a> {
 
     /// Returns the error for an overload, if there would be a quorum without it.
     fn overload(&self) -> Option<Error> {
-        let overloaded = self.call.failed.values().filter(|reason| *reason == OVERLOADED).count();
+        let overloaded = self.call.failed.values().filter(|reason| is_overload(reason)).count();
         let unasked = self.open().iter().filter(|node| !self.failures.contains_key(node)).count();
         let is_cause =
             overloaded > 0 && self.answers.len() + unasked + overloaded >= self.call.needed;
@@ -597,6 +597,10 @@ impl<'c, 'a> Collection<'c, 'a> {
         let failed = self.call.failed.get(&node).or_else(|| self.failures.get(&node));
         failed.cloned().unwrap_or_else(|| "gave no answer".into())
     }
+}
+
+fn is_overload(reason: &str) -> bool {
+    MissingCause::from_reason(reason) == MissingCause::Fault(FaultKind::ResourceExhausted)
 }
 
 /// Shortens a peer's text and removes control characters, so that it is safe to print.

@@ -6,7 +6,7 @@
 //! one of those requests ends.
 
 use crate::{
-    error::{Error, kind::UNDECIDED},
+    error::{Error, released::MissingCause},
     key::Key,
     request::report::Report,
     timing::MAX_GATHERING,
@@ -225,11 +225,7 @@ fn copy_outage(error: &Error) -> Option<Error> {
         Error::Party { party, fault } if error.is_outage() => {
             Some(Error::Party { party: party.clone(), fault: fault.clone() })
         }
-        Error::NoQuorum { missing, .. }
-            if missing.iter().any(|m| m.reason.ends_with(UNDECIDED)) =>
-        {
-            None
-        }
+        _ if error.misses_node(MissingCause::Undecided) => None,
         Error::NoQuorum { missing, needed, got } => {
             Some(Error::NoQuorum { missing: missing.clone(), needed: *needed, got: *got })
         }

@@ -112,7 +112,7 @@ impl Client {
             match self.0.fresh_version(&state.name, version).await {
                 Ok(key) => versions.push(key),
                 // It was never created, or a recovery has left it out.
-                Err(Error::UnknownKey { .. }) => {}
+                Err(error) if error.is_key_unseen() => {}
                 Err(error) => return Err(error),
             }
         }

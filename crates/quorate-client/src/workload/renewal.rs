@@ -2,7 +2,10 @@
 
 use super::Workload;
 use crate::{
-    error::Error,
+    error::{
+        Error,
+        released::{ISSUER, TOKEN},
+    },
     timing::{EXCHANGE_TIMEOUT, REFRESH_INTERVAL_MILLIS, RENEWAL_TICK_MILLIS},
 };
 use quorate_crypto::IdentityKey;
@@ -83,7 +86,7 @@ impl Renewal {
         if !self.known((self.clock)()).is_empty() {
             return None;
         }
-        let late = || ("issuer".to_owned(), Fault::new(FaultKind::DeadlineExceeded, LATE));
+        let late = || (ISSUER.to_owned(), Fault::new(FaultKind::DeadlineExceeded, LATE));
         let (party, fault) = sync::lock(&self.state).failure.clone().unwrap_or_else(late);
         Some(Error::Party { party, fault })
     }
@@ -104,7 +107,7 @@ impl Renewal {
     }
 
     async fn exchange(&self) -> Result<Vec<SignedMembership>, Failure> {
-        let no_token = |error| ("the workload's token".to_owned(), Fault::unavailable(error));
+        let no_token = |error| (TOKEN.to_owned(), Fault::unavailable(error));
         let token = self.workload.token.read().await.map_err(no_token)?;
         let mut failures = Vec::new();
         for address in &self.workload.addresses {
@@ -113,7 +116,7 @@ impl Renewal {
             let late = |_| Err(Fault::new(FaultKind::DeadlineExceeded, LATE));
             match tokio::time::timeout_at(deadline.instant(), asked).await.unwrap_or_else(late) {
                 Ok(statements) => return Ok(statements),
-                Err(fault) => failures.push((format!("issuer {address}"), fault)),
+                Err(fault) => failures.push((format!("{ISSUER} {address}"), fault)),
             }
         }
         // A refusal explains more than silence does.

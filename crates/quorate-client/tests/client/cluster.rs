@@ -286,6 +286,8 @@ pub(crate) struct Coordinator {
     /// Whether this transport represents the nodes themselves, without a coordinator.
     pub(crate) direct: bool,
     pub(crate) denies_keys: bool,
+    /// Shows no record, as to a revoked client.
+    pub(crate) denies_caller: bool,
     pub(crate) record: Option<Tamper<KeyRecord>>,
     /// The retire certificate that it shows, once shares have moved.
     pub(crate) newest: std::sync::Mutex<Option<Vec<u8>>>,
@@ -318,6 +320,7 @@ impl Coordinator {
             down: false,
             direct: false,
             denies_keys: false,
+            denies_caller: false,
             record: None,
             newest: std::sync::Mutex::default(),
             exports: Mutex::default(),
@@ -417,6 +420,9 @@ impl Transport for Coordinator {
         Box::pin(async move {
             self.up()?;
             self.keys_asked.fetch_add(1, Ordering::Relaxed);
+            if self.denies_caller {
+                return Err(Fault::stranger());
+            }
             let unknown = || Fault::new(FaultKind::NotFound, "no such key");
             if self.denies_keys || version.is_some_and(|v| v != KeyVersion::FIRST) {
                 return Err(unknown());

@@ -205,6 +205,22 @@ async fn moved_shares_are_followed_within_one_call() {
     assert_eq!(key.public().epoch.number, 1025, "the epoch in force never goes back");
 }
 
+/// To a client with an old roster, the replies of recovered nodes look garbled.
+#[tokio::test]
+async fn revoked_client_does_not_blame_the_coordinator() {
+    let (fake, dir) = (fake(), tempfile::tempdir().unwrap());
+    let home = crate::home::client_home(&fake, &dir.path().join("client"));
+    let client = crate::home::client_at(&home, fake.coordinator("coordinator"));
+    let ciphertext = client.key("demo").await.unwrap().encrypt(PLAINTEXT, &context()).unwrap();
+    (1..=5).for_each(|node| fake.behave(node, Behaviour::Garbles));
+    for (is_revoked, code) in [(false, "tampering"), (true, "unknown_client")] {
+        let mut coordinator = Coordinator::honest("coordinator", &fake);
+        coordinator.denies_caller = is_revoked;
+        let client = crate::home::client_at(&home, Arc::new(coordinator));
+        assert_eq!(client.decrypt(&ciphertext, &context()).await.unwrap_err().code(), code);
+    }
+}
+
 /// An epoch of another key is rejected, even with valid signatures.
 #[tokio::test]
 async fn an_epoch_of_another_key_is_refused() {

@@ -3,7 +3,10 @@
 use crate::base::{Failure, FailureKind, Outcome, json_response, note_refusal};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use quorate_client::{CodecError, Error, Hash, MandateError, Unapproved, Why};
+use quorate_client::{
+    CodecError, Error, Hash, MandateError, Unapproved, Why,
+    error_codes::{self as codes, Diagnostic},
+};
 use serde_json::json;
 use tonic::{Code, Status, metadata::MetadataValue};
 
@@ -43,12 +46,18 @@ impl CallError {
     }
 
     pub(super) fn exists(name: &str) -> Self {
-        let failure = Failure::invalid(format!("the name {name} is taken"));
+        let failure = Failure::invalid(format!("the name {name} is taken"))
+            .diagnosed(Diagnostic::new(&codes::KEY_EXISTS).with("key", name));
         Self { failure, detail: Some(Detail::Exists) }
     }
 
     pub(super) fn unapproved(lack: Lack) -> Self {
-        let failure = Failure::new(FailureKind::Denied, lack.row().1);
+        let cause = Diagnostic::new(match lack {
+            Lack::Pending => &codes::APPROVAL_PENDING,
+            Lack::Rejected | Lack::Cancelled => &codes::APPROVAL_REJECTED,
+            _ => &codes::APPROVAL_REQUIRED,
+        });
+        let failure = Failure::new(FailureKind::Denied, lack.row().1).diagnosed(cause);
         Self { failure, detail: Some(Detail::Approval(lack, None)) }
     }
 
@@ -136,8 +145,9 @@ impl From<CodecError> for CallError {
 
 impl From<CallError> for Status {
     fn from(CallError { failure, detail }: CallError) -> Self {
-        let (mut status, pairs) = match detail {
-            None => return failure.into(),
+        let code = failure.diagnostic().code;
+        let (mut status, mut pairs) = match detail {
+            None => (Self::from(failure), Vec::new()),
             Some(Detail::Exists) => {
                 let status = Self::new(Code::AlreadyExists, failure.message);
                 (status, vec![("quorate-error", EXISTS.to_owned())])
@@ -148,6 +158,8 @@ impl From<CallError> for Status {
                 (failure.into(), pairs)
             }
         };
+        pairs.push(("quorate-error-code", code.name.to_owned()));
+        pairs.push(("quorate-retryable", code.is_retryable.to_string()));
         for (name, value) in pairs {
             let value = MetadataValue::try_from(value).expect("the values are letters and digits");
             status.metadata_mut().insert(name, value);
@@ -160,7 +172,9 @@ impl IntoResponse for CallError {
     fn into_response(self) -> Response {
         let Self { failure, detail } = self;
         let mut status = failure.kind.http_status();
-        let mut body = json!({ "error": failure.kind.as_str(), "message": failure.message });
+        let mut body = failure.diagnostic().json();
+        body["error"] = failure.kind.as_str().into();
+        body["message"] = failure.message.as_str().into();
         match detail {
             None => {}
             Some(Detail::Exists) => {

@@ -158,7 +158,7 @@ pub(super) async fn unknown() -> HttpResponse {
 /// Reports a failure in the protocol of the request with these headers.
 pub(super) fn error_response(headers: &HeaderMap, failure: Failure) -> HttpResponse {
     if header_bytes(headers, "content-type").starts_with(b"application/grpc") {
-        Status::from(failure).into_http()
+        Status::from(CallError::from(failure)).into_http()
     } else {
         CallError::from(failure).into_response()
     }

@@ -1,7 +1,10 @@
 //! The classification of failed requests, which each door translates into its protocol.
 
 use http::{HeaderName, StatusCode, header::RETRY_AFTER};
-use quorate_client::{CodecError, Error, ErrorKind};
+use quorate_client::{
+    CodecError, Error, ErrorKind,
+    error_codes::{self as codes, Diagnostic},
+};
 use std::{fmt::Display, time::Duration};
 use tonic::Code;
 
@@ -13,6 +16,8 @@ pub(crate) struct Failure {
     pub(crate) message: String,
     /// The time until a used-up limit is reset, or the pause that the cluster has asked for.
     pub(crate) retry_after: Option<Duration>,
+    /// The cause, if more is known of it than its kind.
+    pub(crate) cause: Option<Box<Diagnostic>>,
 }
 
 /// The cause of a failure: first the caller's, then the cluster's, then ours.
@@ -58,11 +63,19 @@ pub(crate) trait Outcome: Display {
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string(), retry_after: None }
+        Self { kind, message: message.to_string(), retry_after: None, cause: None }
     }
 
     pub(crate) fn invalid(message: impl Display) -> Self {
         Self::new(FailureKind::Invalid, message)
+    }
+
+    pub(crate) fn diagnosed(self, cause: Diagnostic) -> Self {
+        Self { cause: Some(Box::new(cause)), ..self }
+    }
+
+    pub(crate) fn diagnostic(&self) -> Diagnostic {
+        self.cause.as_deref().cloned().unwrap_or_else(|| Diagnostic::new(self.kind.error_code()))
     }
 
     /// Returns the header `Retry-After`, if the pause is known.
@@ -91,6 +104,24 @@ impl FailureKind {
 
     pub(crate) fn grpc_code(self) -> Code {
         self.row().2
+    }
+
+    fn error_code(self) -> &'static codes::Code {
+        match self {
+            Self::Invalid | Self::TooLarge => &codes::INVALID_INPUT,
+            Self::Unsupported => &codes::INCOMPATIBLE,
+            Self::Unauthenticated => &codes::UNAUTHENTICATED,
+            Self::Denied => &codes::DENIED,
+            Self::Throttled => &codes::RATE_LIMITED,
+            Self::Disabled => &codes::DISABLED,
+            Self::WrongPurpose => &codes::WRONG_PURPOSE,
+            Self::NotFound => &codes::NOT_FOUND,
+            Self::BadCiphertext => &codes::INVALID_CIPHERTEXT,
+            Self::BadSignature => &codes::INVALID_SIGNATURE,
+            Self::Unavailable => &codes::UNAVAILABLE,
+            Self::Verification => &codes::TAMPERING,
+            Self::Internal => &codes::INTERNAL,
+        }
     }
 
     fn row(self) -> (&'static str, StatusCode, Code) {
@@ -136,7 +167,8 @@ impl From<Error> for Failure {
             ErrorKind::Tampering => FailureKind::Verification,
             _ => FailureKind::Internal,
         };
-        Self { retry_after: error.retry_after(), ..Self::new(kind, error) }
+        Self { retry_after: error.retry_after(), ..Self::new(kind, &error) }
+            .diagnosed(error.diagnostic())
     }
 }
 

@@ -7,7 +7,7 @@
 use super::{calls::Call, denied};
 use crate::base::{Door, Failure, FailureKind, StartError};
 use quorate_client::{
-    AskApproval, Client, EncryptionContext, Error, Hash, Purpose, Unapproved, Why,
+    AskApproval, Client, EncryptionContext, Error, Hash, MissingCause, Purpose, Unapproved, Why,
 };
 use quorate_host::sync::lock;
 use sha2::{Digest, Sha256};
@@ -90,16 +90,10 @@ fn describe(call: &Call<'_>, client: &Client) -> String {
 }
 
 fn explain(error: Error, id: Option<Hash>) -> Failure {
-    let spent = Unapproved::Spent.to_string();
-    let defect = match (&error, error.unmet()) {
-        (_, Some(Why::Approval(defect))) => Some(defect),
+    let defect = match error.unmet() {
+        Some(Why::Approval(defect)) => Some(defect),
         // Equal calls have raced for it, and too few nodes were left to bind it to this one.
-        (Error::NoQuorum { missing, .. }, _)
-            if missing.iter().any(|m| m.reason.contains(&spent)) =>
-        {
-            Some(Unapproved::Spent)
-        }
-        _ => None,
+        _ => error.misses_node(MissingCause::ApprovalSpent).then_some(Unapproved::Spent),
     };
     let (Some(defect), Some(id)) = (defect, id) else { return error.into() };
     denied(match defect {

@@ -2,7 +2,7 @@
 
 use super::{CoolingOff, Waiting};
 use crate::{
-    error::{Error, kind::WAITS},
+    error::{Error, released::WAITS},
     operator::Operator,
 };
 use quorate_board::{

@@ -1,6 +1,9 @@
 //! The reasons for which a holder's call fails.
 
-use crate::error::Error;
+use crate::error::{
+    Error,
+    codes::{self, Diagnostic},
+};
 use quorate_types::{KeyName, NodeIndex};
 use thiserror::Error;
 
@@ -52,4 +55,32 @@ pub enum MandateError {
     /// An invalid argument, an outage, or a party that lied. The change may have been made.
     #[error(transparent)]
     Call(#[from] Error),
+}
+
+impl MandateError {
+    /// Returns the error's stable code, like [`Error::code`].
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        self.diagnostic().code.name
+    }
+
+    /// Returns the code with its fields and its remedy. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn diagnostic(&self) -> Diagnostic {
+        let about = |code, key: &KeyName| Diagnostic::new(code).with("key", key);
+        match self {
+            Self::NoMandate(key) => about(&codes::NO_MANDATE, key),
+            Self::Exists(key) => about(&codes::KEY_EXISTS, key),
+            Self::Quota(_) => Diagnostic::new(&codes::QUOTA_EXCEEDED),
+            Self::Outside(_) => Diagnostic::new(&codes::OUTSIDE_MANDATE),
+            Self::Barred(_) => Diagnostic::new(&codes::DENIED),
+            Self::NoKey(key) => about(&codes::UNKNOWN_KEY, key),
+            Self::Contended(key) => about(&codes::CONTENDED, key),
+            Self::Unproven { key, got, needed, .. } => {
+                about(&codes::NO_QUORUM, key).with("got", *got).with("needed", *needed)
+            }
+            Self::Call(error) => error.diagnostic(),
+        }
+    }
 }

@@ -220,8 +220,8 @@ impl Errand<'_> {
         });
         for attempt in 0..ATTEMPTS {
             match inner.fresh_version(self.name, facts.ordered).await {
-                Err(Error::UnknownKey { .. }) if running.is_some() => pause(attempt).await,
-                Err(Error::UnknownKey { .. }) => break,
+                Err(error) if error.is_key_unseen() && running.is_some() => pause(attempt).await,
+                Err(error) if error.is_key_unseen() => break,
                 born => return born.map(Found::Born),
             }
         }

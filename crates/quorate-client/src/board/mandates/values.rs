@@ -255,7 +255,7 @@ impl Errand<'_> {
         }
         // Operators may have moved the key.
         let committees = match inner.versions_in_force(self.name).await {
-            Err(Error::UnknownKey { .. }) => vec![self.committee().clone()],
+            Err(error) if error.is_key_unseen() => vec![self.committee().clone()],
             versions => versions?.iter().map(|key| key.public().committee.clone()).collect(),
         };
         for committee in &committees {

@@ -14,7 +14,7 @@ use crate::{
     timing::PROBE_TIMEOUT,
 };
 use quorate_crypto::{IdentityKey, tdh2::Divisor};
-use quorate_quorum::{Peer, Pool, carrier::signers_with_rounds, reads::Read};
+use quorate_quorum::{Peer, Pool, absence::Absence, carrier::signers_with_rounds, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{self, node_client::NodeClient, orders_client::OrdersClient},
@@ -184,7 +184,7 @@ impl Transport for NodesTransport {
             let outcome = self.pool.read(Read::Direct, &nodes, deadline, call).await;
             // One answer is enough to go on, since the caller verifies the records.
             if outcome.answers.is_empty() {
-                return Err(most_informative(outcome.failures));
+                return Err(without_record(&name, nodes.len(), outcome.failures));
             }
             Ok(outcome.answers.into_iter().map(|(_, record)| record).collect())
         })
@@ -404,6 +404,15 @@ fn most_informative(failures: Vec<(NodeIndex, Fault)>) -> Fault {
         .into_iter()
         .next()
         .unwrap_or_else(|| Fault::new(FaultKind::Unavailable, "no node answered in time"))
+}
+
+/// Explains why none of so many nodes has shown a key.
+fn without_record(name: &KeyName, nodes: usize, failures: Vec<(NodeIndex, Fault)>) -> Fault {
+    let answered = failures.iter().filter(|(_, fault)| fault.kind == FaultKind::NotFound).count();
+    let fault = most_informative(failures);
+    // Nodes do not tell clients which keys are ordered.
+    let doubt = Absence { nodes, answered, unordered: 0 }.doubt(name);
+    doubt.filter(|_| fault.kind == FaultKind::NotFound).unwrap_or(fault)
 }
 
 /// Joins several nodes' pages, and keeps the newest version of each key.

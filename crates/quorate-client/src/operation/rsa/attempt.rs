@@ -5,7 +5,7 @@ use super::{
     input::Input,
 };
 use crate::{
-    error::{Error, kind},
+    error::{Error, released},
     request::{Call, Collection, Exact, Failed, distances::Ranking, report::Report},
 };
 use quorate_crypto::rsa::PublicKey;
@@ -36,7 +36,7 @@ pub(super) async fn run<'a, I: Input>(
             return Ok(signed);
         }
     }
-    Err(Error::Invalid(kind::SIGNERS_KEEP_FAILING.into()).into())
+    Err(Error::Invalid(released::SIGNERS_KEEP_FAILING.into()).into())
 }
 
 impl<I: Input> Attempt<'_, I> {

@@ -1,15 +1,15 @@
 //! Messages that are too long for nodes of an earlier release.
 
-use crate::error::Error;
-use quorate_types::{RefusalReason, signing::MAX_MESSAGE_BEFORE};
+use crate::error::{Error, released::MissingCause};
+use quorate_rpc::FaultKind;
+use quorate_types::signing::MAX_MESSAGE_BEFORE;
 
 /// Adds advice to upgrade for nodes that refused a long message as an invalid item.
 pub(super) fn advise_upgrade(error: Error) -> Error {
     let Error::NoQuorum { mut missing, needed, got } = error else { return error };
-    let invalid = RefusalReason::InvalidItem.to_string();
-    // The bare word "invalid" is the failure of a request that was too long as a whole.
-    let is_older = |reason: &str| reason.contains(&invalid) || reason == "invalid";
-    for node in missing.iter_mut().filter(|node| is_older(&node.reason)) {
+    // The second is the failure of a request that was too long as a whole.
+    let too_long = [MissingCause::InvalidItem, MissingCause::Fault(FaultKind::InvalidArgument)];
+    for node in missing.iter_mut().filter(|node| too_long.contains(&node.cause())) {
         node.reason = format!("signs at most {MAX_MESSAGE_BEFORE} bytes: upgrade it");
     }
     Error::NoQuorum { missing, needed, got }
@@ -19,7 +19,7 @@ pub(super) fn advise_upgrade(error: Error) -> Error {
 mod tests {
     use super::*;
     use crate::error::{Missing, NodeRef};
-    use quorate_types::NodeIndex;
+    use quorate_types::{NodeIndex, RefusalReason};
 
     #[test]
     fn older_nodes_are_named_for_upgrade() {

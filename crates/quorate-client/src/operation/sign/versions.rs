@@ -114,7 +114,7 @@ impl Client {
         for version in (1..newest.version().get()).rev().filter_map(KeyVersion::new) {
             match self.0.key_version(newest.name(), version).await {
                 // This version's ceremony never finished, and the next version replaced it.
-                Err(Error::UnknownKey { .. }) => {}
+                Err(error) if error.is_key_unseen() => {}
                 other => return other,
             }
         }

@@ -94,6 +94,6 @@ impl From<MandateError> for Failure {
             MandateError::Contended(_) | MandateError::Unproven { .. } => FailureKind::Unavailable,
             _ => FailureKind::Internal,
         };
-        Self::new(kind, error)
+        Self::new(kind, &error).diagnosed(error.diagnostic())
     }
 }

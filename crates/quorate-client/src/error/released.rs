@@ -1,0 +1,125 @@
+//! Types for the causes that the released [`Error`] can only carry as text.
+//!
+//! Programs match on all variants of `Error` and name all fields of [`Missing`], so neither can grow.
+//! No other module reads these texts. `quorate_rpc::reason` reads those of servers.
+
+use super::{Error, Missing, kind::ErrorKind};
+use quorate_quorum::authority::OLDER_RELEASE;
+use quorate_rpc::{FaultKind, reason::Reason};
+use quorate_types::{KeyName, KeyVersion, RefusalReason};
+
+/// The cause of a node's missing answer. Not a stable interface.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MissingCause {
+    /// The call to the node has failed in this way.
+    Fault(FaultKind),
+    /// The node has refused an item as invalid.
+    InvalidItem,
+    /// The node's release does not have the call.
+    OlderRelease,
+    /// The node lacks a canary.
+    Canary,
+    /// The node has bound the approval to another request.
+    ApprovalSpent,
+    /// Only the node's answer could tell a liar from a wrong item.
+    Undecided,
+    /// Nothing acts on the cause.
+    Other,
+}
+
+impl MissingCause {
+    /// Parses the label of a `NodeFailure`, or the SDK's own description.
+    pub(crate) fn from_reason(reason: &str) -> Self {
+        use FaultKind::{InvalidArgument, Quarantined, ResourceExhausted, Unavailable, WrongPeer};
+        let labels = [InvalidArgument, Quarantined, ResourceExhausted, Unavailable, WrongPeer];
+        match labels.into_iter().find(|kind| kind.as_str() == reason) {
+            Some(kind) => Self::Fault(kind),
+            _ if reason == OLDER_RELEASE => Self::OlderRelease,
+            _ if reason.ends_with(UNDECIDED) => Self::Undecided,
+            _ if Reason::from_message(reason) == Some(Reason::ApprovalSpent) => Self::ApprovalSpent,
+            _ if reason.contains(&RefusalReason::InvalidItem.to_string()) => Self::InvalidItem,
+            _ if reason.contains("canary") => Self::Canary,
+            _ => Self::Other,
+        }
+    }
+}
+
+impl Missing {
+    /// Returns the cause as a value. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cause(&self) -> MissingCause {
+        MissingCause::from_reason(&self.reason)
+    }
+}
+
+impl Error {
+    /// Returns whether a quorum lacks a node for this cause. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn misses_node(&self, cause: MissingCause) -> bool {
+        matches!(self, Self::NoQuorum { missing, .. } if missing.iter().any(|m| m.cause() == cause))
+    }
+
+    /// Returns whether a workload could not get its statement. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_from_issuer(&self) -> bool {
+        let Self::Party { party, .. } = self else { return false };
+        party == TOKEN || party.split(' ').next() == Some(ISSUER)
+    }
+
+    /// Returns the key version that the newest seal voids. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lost_version(&self) -> Option<(KeyName, KeyVersion)> {
+        let Self::Invalid(message) = self else { return None };
+        let mut words = message.strip_prefix(VOID_VERSION)?.split(' ');
+        Some((words.next()?.parse().ok()?, KeyVersion::new(words.nth(1)?.parse().ok()?)?))
+    }
+
+    /// Creates the error for a key version whose birth the newest seal voids.
+    pub(crate) fn void_version(name: &KeyName, version: KeyVersion) -> Self {
+        Self::Invalid(format!(
+            "{VOID_VERSION}{name} version {version} is not among those that operators kept when \
+             they recovered or sealed the cluster; look the key up again for its newest version"
+        ))
+    }
+
+    /// Creates the error for a state that only a bug of this crate can cause.
+    pub(crate) fn internal(cause: impl std::fmt::Display) -> Self {
+        Self::Invalid(format!("{INTERNAL}{cause}"))
+    }
+}
+
+/// Classifies an [`Error::Invalid`], of which a few are not the caller's fault.
+pub(super) fn kind_of_invalid(message: &str) -> ErrorKind {
+    match message {
+        SHARES_KEEP_MOVING | SIGNERS_KEEP_FAILING | TOO_FEW_NONCES => ErrorKind::Unavailable,
+        NO_COORDINATOR => ErrorKind::Setup,
+        _ if message.starts_with(NO_HOME) => ErrorKind::Setup,
+        _ if message.starts_with(VOID_VERSION) => ErrorKind::UnknownKey,
+        _ if message.starts_with(WAITS) => ErrorKind::Waiting,
+        _ if message.starts_with(INTERNAL) => ErrorKind::Internal,
+        _ => ErrorKind::InvalidInput,
+    }
+}
+
+pub(crate) const SHARES_KEEP_MOVING: &str = "the shares of the key keep moving; try again";
+pub(crate) const SIGNERS_KEEP_FAILING: &str =
+    "no set of nodes signs together: each time another one fails; try again";
+pub(crate) const TOO_FEW_NONCES: &str = "the nodes drew nonces, but no t of them enough; try again";
+pub(crate) const NO_COORDINATOR: &str = "no coordinator is known: the roster names none";
+pub(crate) const NO_HOME: &str = "a client needs a home directory";
+pub(crate) const WAITS: &str = "cooling-off: ";
+const VOID_VERSION: &str = "the version is lost: key ";
+const INTERNAL: &str = "internal error: ";
+
+/// The parties that a workload's failures name. An issuer's address may follow.
+pub(crate) const ISSUER: &str = "issuer";
+pub(crate) const TOKEN: &str = "the workload's token";
+
+/// Ends the reason of each node whose answer would decide between a liar and a wrong item.
+pub(crate) const UNDECIDED: &str =
+    " (its answer is needed to tell a wrong context or a damaged ciphertext from a lying node)";
