@@ -11,11 +11,12 @@ pub mod cmd;
 pub mod compose;
 pub mod findings;
 mod line;
+pub mod output;
 mod own;
 pub mod signature;
 
 pub use self::line::run;
-pub use crate::io::{armored, destination, output, partial, text_file, text_stream};
+pub use crate::io::{armored, destination, partial, text_stream};
 pub use crate::{
     commands::cluster::init::layout,
     lab::{floor, local},
@@ -30,11 +31,10 @@ fn convert<Own>(args: &(impl Clone + Into<Own>)) -> Own {
 }
 
 pub mod bench {
-    use super::*;
-    use crate::io::output::Report;
+    use super::{output::Report, *};
 
     pub async fn run(global: &Global, args: &Bench) -> Result<Report, Failure> {
-        lab::bench::run(&context(global), &convert(args)).await
+        Ok(lab::bench::run(&context(global), &convert(args)).await?.into())
     }
 }
 
@@ -45,7 +45,7 @@ pub mod demo {
     use std::path::PathBuf;
 
     pub async fn run(args: &Demo) -> Result<(), Failure> {
-        lab::demo::run(&convert(args)).await
+        Ok(lab::demo::run(&convert(args)).await?)
     }
 
     pub fn operator(home: PathBuf) -> Global {
@@ -61,30 +61,60 @@ pub mod dev {
     use super::*;
 
     pub async fn run(global: &Global, args: &Dev) -> Result<(), Failure> {
-        lab::dev::run(&context(global), &convert(args)).await
+        Ok(lab::dev::run(&context(global), &convert(args)).await?)
     }
 }
 
 pub mod session {
     use super::{Failure, Global, context};
-    use quorate_client::{Client, Home, Operator};
+    use quorate_client::{Client, Home, IdentityKey, Operator};
     use std::path::PathBuf;
+    use zeroize::Zeroizing;
 
-    pub use crate::context::{ask_passphrase, identity};
+    pub fn ask_passphrase(prompt: &str) -> Result<Zeroizing<Vec<u8>>, Failure> {
+        Ok(crate::context::ask_passphrase(prompt)?)
+    }
+
+    pub fn identity(home: &Home) -> Result<IdentityKey, Failure> {
+        Ok(crate::context::identity(home)?)
+    }
 
     pub fn home_dir(global: &Global) -> Result<PathBuf, Failure> {
-        context(global).home_dir()
+        Ok(context(global).home_dir()?)
     }
 
     pub fn home(global: &Global) -> Result<Home, Failure> {
-        context(global).home()
+        Ok(context(global).home()?)
     }
 
     pub fn client(global: &Global) -> Result<Client, Failure> {
-        context(global).client()
+        Ok(context(global).client()?)
     }
 
     pub fn operator(global: &Global) -> Result<Operator, Failure> {
-        context(global).operator()
+        Ok(context(global).operator()?)
+    }
+}
+
+pub mod text_file {
+    use crate::{failure::Failure, io::text_file as own};
+    use quorate_types::{Format, armor::Title};
+    use std::path::Path;
+    use zeroize::Zeroizing;
+
+    pub fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
+        Ok(own::read(path)?)
+    }
+
+    pub fn read_armored<F: Format>(title: Title, path: &Path) -> Result<F, Failure> {
+        Ok(own::read_armored(title, path)?)
+    }
+
+    pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
+        Ok(own::write(path, text)?)
+    }
+
+    pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+        Ok(own::write_secret(path, bytes)?)
     }
 }

@@ -23,7 +23,7 @@ mod state;
 mod terminal;
 mod uses;
 
-use crate::{commands::doctor, context::Context, failure::Failure, io::output::Report};
+use crate::{commands::doctor, context::Context, error::Failure, io::output::Report};
 use clap::Args;
 use serde_json::json;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};

@@ -1,7 +1,7 @@
 //! The context of a command: the global options, and the home, client and operator that they name.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{output::Output, passphrase},
     render,
     time::seconds,
@@ -309,7 +309,7 @@ fn parse_endpoint(text: &str) -> Result<Endpoint, Failure> {
 ///
 /// # Errors
 /// Fails if the passphrase is missing or wrong.
-pub fn identity(home: &Home) -> Result<IdentityKey, Failure> {
+pub(crate) fn identity(home: &Home) -> Result<IdentityKey, Failure> {
     let passphrase = passphrase(home)?;
     let identity = home.identity(passphrase.as_ref().map(|p| p.as_slice()));
     identity.map_err(|e| Failure::from(Error::from(e)))
@@ -326,7 +326,7 @@ pub(crate) fn passphrase(home: &Home) -> Result<Option<Zeroizing<Vec<u8>>>, Fail
 ///
 /// # Errors
 /// Fails if neither is available.
-pub fn ask_passphrase(prompt: &str) -> Result<Zeroizing<Vec<u8>>, Failure> {
+pub(crate) fn ask_passphrase(prompt: &str) -> Result<Zeroizing<Vec<u8>>, Failure> {
     passphrase::ask(prompt, |_| false)
 }
 

@@ -5,7 +5,7 @@
 //!
 //! [`program`] parses the command line, and starts a handler in `commands`, `lab` or `console`. A
 //! handler takes its arguments and the `Context`, which opens the home. It formats results with
-//! [`render`], and returns a `Report` or a [`failure::Failure`].
+//! [`render`], and returns a `Report` or a `Failure`.
 
 #![cfg_attr(
     test,
@@ -26,6 +26,7 @@ mod compat;
 #[allow(missing_docs, reason = "doc comments on arguments are the help text")]
 mod console;
 mod context;
+mod error;
 pub mod failure;
 mod io;
 #[allow(missing_docs, reason = "doc comments on arguments are the help text")]

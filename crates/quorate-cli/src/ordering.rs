@@ -18,7 +18,7 @@ pub(crate) use self::{advice::with_options, revision::Revision, unfinished::Unfi
 use self::step::{Step, Taken};
 use crate::{
     context::require_operator,
-    failure::Failure,
+    error::Failure,
     io::{output::Render, text_file},
     render::{self, Before, ordered::Ordered},
 };

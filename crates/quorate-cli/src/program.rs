@@ -10,7 +10,7 @@ pub(crate) mod manual;
 
 use self::line::CommandLine;
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Output, tell},
 };
 use quorate_host::visible::{self, LogWriter};

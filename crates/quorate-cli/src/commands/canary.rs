@@ -2,7 +2,7 @@
 
 use crate::{
     context::{self, Context},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, joined, table},
         prompt, text_file,

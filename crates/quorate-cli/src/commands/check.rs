@@ -1,7 +1,7 @@
 //! The option `--check`, which turns findings into an exit code.
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::count,
 };
 use quorate_client::admin::{Finding, Severity};

@@ -3,7 +3,7 @@
 use crate::{
     commands::running::{Running, boxed},
     context::{Context, require_operator},
-    failure::Failure,
+    error::Failure,
     io::output::{Render, table},
     ordering::{
         OrderOut,
@@ -14,7 +14,7 @@ use crate::{
 };
 use clap::{Args, Subcommand};
 use quorate_board::cooling::MAX_WAIT;
-use quorate_client::{Error, Operator, board::CoolingOff};
+use quorate_client::{Operator, board::CoolingOff};
 use quorate_types::KeyName;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -59,7 +59,7 @@ async fn set(cx: &Context, args: &Set) -> Result<Outcome, Failure> {
         match operator.client().key(name.as_str()).await {
             Ok(found) => key = Some(found.name().clone()),
             // The rule of a destroyed key can still be ended.
-            Err(Error::UnknownKey { .. }) if wait.is_zero() => {}
+            Err(error) if error.is_key_unseen() && wait.is_zero() => {}
             Err(error) => return Err(error.into()),
         }
     }

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, count, terminal_width, wrapped},
     ordering::admin,
     render,

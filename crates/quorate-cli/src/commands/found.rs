@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Report, print_line},
         text_file,

@@ -3,7 +3,7 @@
 use crate::{
     commands::running::{Running, boxed},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, table},
     ordering::{
         OrderOut,
@@ -131,7 +131,8 @@ pub(crate) async fn key_target(
     let name = match timeout(FREEZE_LOOKUP, operator.client().key(name.as_str())).await {
         Ok(Ok(key)) => key.name().clone(),
         Ok(Err(error @ Error::UnknownKey { .. })) if !is_unchecked => {
-            return Err(Failure::usage(format!("{error}; --unchecked freezes the name anyway")));
+            let message = format!("{error}; --unchecked freezes the name anyway");
+            return Err(Failure::usage(message).diagnosed(error.diagnostic()));
         }
         _ => {
             eprintln!("warning: {name} could not be looked up; if it is an alias, nothing stops");

@@ -4,7 +4,7 @@ use super::{
     custodian, found, recovery,
     relay::{Join, failed},
 };
-use crate::{context::Context, failure::Failure, io::output::Report, time::now};
+use crate::{context::Context, error::Failure, io::output::Report, time::now};
 use quorate_rpc::room::Room;
 use quorate_types::invitation::{Guest, Invitation, Occasion};
 

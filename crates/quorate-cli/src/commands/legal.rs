@@ -1,6 +1,6 @@
 //! The options `--legal-*` of the commands that use a key.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use clap::Args;
 use quorate_client::{Client, Key};
 use quorate_types::{LegalProcess, Purpose};

@@ -5,7 +5,7 @@ mod take_over;
 use crate::{
     commands::running::{Running, boxed},
     context::{Context, Reader},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Report, table},
     ordering::{
         OrderOut, admin,

@@ -16,7 +16,7 @@ pub(crate) use self::state::denied;
 use self::{describe::Row, draft::Draft, file::Source, state::State};
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Report, count, print_line},
         text_file,

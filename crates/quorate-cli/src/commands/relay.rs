@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, print_line},
     time::now,
     timing,
@@ -187,7 +187,7 @@ pub(crate) async fn choose(cx: &Context, home: &Home) -> Result<Endpoint, Failur
         }
     }
     Err(Failure::with_code(
-        crate::failure::code::NO_QUORUM,
+        crate::error::code::NO_QUORUM,
         "no coordinator answers, and one has to be the relay",
     ))
 }

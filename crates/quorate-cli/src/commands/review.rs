@@ -7,7 +7,7 @@ pub(crate) mod summary;
 use self::summary::Summary;
 use super::{backup::describe, schedules::Ending};
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, Report},
         prompt::confirmed,

@@ -1,7 +1,7 @@
 //! The one type of future to which every command's handler is erased.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report},
 };
 use futures_util::{FutureExt, future::LocalBoxFuture};

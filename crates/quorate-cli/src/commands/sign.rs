@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination, is_terminal, protect_input},
         jsonl::{self, Item, bytes_field},
@@ -286,7 +286,7 @@ fn write(args: &Sign, bytes: &[u8]) -> Result<(), Failure> {
     // The output is opened only now, when there is a verified signature for it.
     let mut output = Destination::open(args.out.as_deref(), Content::Public)?;
     output.write_all(bytes).map_err(|e| Failure::io("output", &e))?;
-    output.keep()
+    Ok(output.keep()?)
 }
 
 /// Names the nodes that may have spoiled ECDSA signatures, and returns their indices.

@@ -11,7 +11,7 @@ mod sections;
 use self::{history::History, owners::Owners, sections::Section};
 use crate::{
     context::{Context, Reader},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, Report, joined},
         text_file,

@@ -2,12 +2,15 @@
 
 #![allow(clippy::needless_update, reason = "a new option must need no change here")]
 
-use super::{args::*, convert, findings::Severity, line::context, own};
-use crate::{
-    commands,
-    failure::Failure,
-    io::output::{Render, Report},
+use super::{
+    args::*,
+    convert,
+    findings::Severity,
+    line::context,
+    output::{Report, report},
+    own,
 };
+use crate::{commands, failure::Failure};
 use quorate_client::Role;
 use quorate_types::{Action, Hash};
 use std::path::Path;
@@ -16,20 +19,16 @@ pub mod access {
     use super::*;
 
     pub async fn grant(global: &Global, args: &KeyGrant) -> Result<Report, Failure> {
-        commands::key::access::grant(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::access::grant(&context(global), &convert(args)).await?))
     }
 
     pub async fn ungrant(global: &Global, args: &KeyUngrant) -> Result<Report, Failure> {
-        commands::key::access::ungrant(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::access::ungrant(&context(global), &convert(args)).await?))
     }
 
     pub async fn show(global: &Global, name: &str) -> Result<Report, Failure> {
         let args = own::ShowAccess { name: name.into(), ..Default::default() };
-        commands::key::access::show(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::key::access::show(&context(global), &args).await?))
     }
 }
 
@@ -37,24 +36,24 @@ pub mod audit {
     use super::*;
 
     pub async fn export(global: &Global, args: &AuditExport) -> Result<(), Failure> {
-        commands::audit::export::run(&context(global), args).await
+        Ok(commands::audit::export::run(&context(global), args).await?)
     }
 
     pub async fn query(global: &Global, args: &AuditQuery) -> Result<(), Failure> {
-        commands::audit::query::run(&context(global), args).await
+        Ok(commands::audit::query::run(&context(global), args).await?)
     }
 
     pub async fn reconcile(global: &Global, args: &AuditReconcile) -> Result<Report, Failure> {
-        commands::audit::reconcile::run(&context(global), args).await
+        Ok(commands::audit::reconcile::run(&context(global), args).await?.into())
     }
 
     pub async fn watch(global: &Global, args: &AuditWatch) -> Result<(), Failure> {
-        commands::audit::watch::run(&context(global), args).await
+        Ok(commands::audit::watch::run(&context(global), args).await?)
     }
 
     pub async fn tail(global: &Global, index: u16, count: u32) -> Result<Report, Failure> {
         let args = own::AuditTail { index, count, ..Default::default() };
-        commands::audit::tail::tail(&context(global), &args).await
+        Ok(commands::audit::tail::tail(&context(global), &args).await?.into())
     }
 }
 
@@ -62,7 +61,7 @@ pub mod audit_verify {
     use super::*;
 
     pub async fn verify(global: &Global, args: &AuditVerify) -> Result<Report, Failure> {
-        commands::audit::verify::verify(&context(global), args).await
+        Ok(commands::audit::verify::verify(&context(global), args).await?.into())
     }
 }
 
@@ -70,8 +69,7 @@ pub mod bundle {
     use super::*;
 
     pub fn init(global: &Global, args: &ClusterInit) -> Result<Report, Failure> {
-        commands::cluster::init::bundle::init(&context(global), &convert(args))
-            .map(|facts| facts.report())
+        Ok(report(commands::cluster::init::bundle::init(&context(global), &convert(args))?))
     }
 }
 
@@ -90,7 +88,7 @@ pub mod client {
             order: convert(order),
             ..Default::default()
         };
-        commands::party::client::add(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::party::client::add(&context(global), &args).await?))
     }
 
     pub async fn revoke_asking(
@@ -105,17 +103,15 @@ pub mod client {
             order: convert(order),
             ..Default::default()
         };
-        commands::party::client::revoke(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::party::client::revoke(&context(global), &args).await?))
     }
 
     pub async fn list(global: &Global) -> Result<Report, Failure> {
-        commands::party::client::list(&context(global), &Default::default())
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::party::client::list(&context(global), &Default::default()).await?))
     }
 
     pub fn id(global: &Global) -> Result<Report, Failure> {
-        commands::party::client::id(&context(global)).map(|facts| facts.report())
+        Ok(report(commands::party::client::id(&context(global))?))
     }
 
     pub async fn add(
@@ -140,7 +136,7 @@ pub mod cluster {
     use super::*;
 
     pub fn show(global: &Global) -> Result<Report, Failure> {
-        commands::cluster::show::run(&context(global)).map(|facts| facts.report())
+        Ok(report(commands::cluster::show::run(&context(global))?))
     }
 
     pub async fn examine(
@@ -155,7 +151,7 @@ pub mod cluster {
             check,
             ..Default::default()
         };
-        commands::cluster::check::run(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::cluster::check::run(&context(global), &args).await?))
     }
 
     pub async fn status_checking(
@@ -163,7 +159,7 @@ pub mod cluster {
         check: Option<Severity>,
     ) -> Result<Report, Failure> {
         let args = own::ClusterStatus { check, ..Default::default() };
-        commands::cluster::status::run(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::cluster::status::run(&context(global), &args).await?))
     }
 
     pub async fn status(global: &Global) -> Result<Report, Failure> {
@@ -193,25 +189,27 @@ pub mod cluster_init {
     use super::*;
 
     pub fn run(args: &ClusterInit) -> Result<Report, Failure> {
-        commands::cluster::init::homes::run(&convert(args)).map(|facts| facts.report())
+        Ok(report(commands::cluster::init::homes::run(&convert(args))?))
     }
 }
 
 pub mod crypt {
     use super::*;
 
-    pub use crate::commands::data::crypt::context;
+    pub fn context(pairs: &[String]) -> Result<quorate_types::EncryptionContext, Failure> {
+        Ok(commands::data::crypt::context(pairs)?)
+    }
 
     pub async fn encrypt(global: &Global, args: &Encrypt) -> Result<(), Failure> {
-        commands::data::crypt::encrypt(&super::context(global), &convert(args)).await
+        Ok(commands::data::crypt::encrypt(&super::context(global), &convert(args)).await?)
     }
 
     pub async fn decrypt(global: &Global, args: &Crypt) -> Result<(), Failure> {
-        commands::data::crypt::decrypt(&super::context(global), &convert(args)).await
+        Ok(commands::data::crypt::decrypt(&super::context(global), &convert(args)).await?)
     }
 
     pub async fn reencrypt(global: &Global, args: &Reencrypt) -> Result<(), Failure> {
-        commands::data::crypt::reencrypt(&super::context(global), &convert(args)).await
+        Ok(commands::data::crypt::reencrypt(&super::context(global), &convert(args)).await?)
     }
 }
 
@@ -219,7 +217,7 @@ pub mod datakey {
     use super::*;
 
     pub async fn run(global: &Global, args: &DataKey) -> Result<(), Failure> {
-        commands::data::datakey::run(&context(global), &convert(args)).await
+        Ok(commands::data::datakey::run(&context(global), &convert(args)).await?)
     }
 }
 
@@ -227,7 +225,7 @@ pub mod derive {
     use super::*;
 
     pub async fn run(global: &Global, args: &Derive) -> Result<(), Failure> {
-        commands::data::derive::run(&context(global), &convert(args)).await
+        Ok(commands::data::derive::run(&context(global), &convert(args)).await?)
     }
 }
 
@@ -235,23 +233,18 @@ pub mod export {
     use super::*;
 
     pub async fn export(global: &Global, args: &KeyExport) -> Result<Report, Failure> {
-        commands::key::export::export(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::export::export(&context(global), &convert(args)).await?))
     }
 
     pub async fn run_combine(global: &Global, args: &KeyCombine) -> Result<Report, Failure> {
-        commands::key::export::run_combine(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::export::run_combine(&context(global), &convert(args)).await?))
     }
 
     pub fn keygen(out: &Path) -> Result<Report, Failure> {
-        commands::key::export::keygen(&own::KeyExportKeygen {
+        Ok(report(commands::key::export::keygen(&own::KeyExportKeygen {
             out: out.into(),
             ..Default::default()
-        })
-        .map(|facts| facts.report())
+        })?))
     }
 }
 
@@ -259,7 +252,7 @@ pub mod founding {
     use super::*;
 
     pub fn run(args: &ClusterInit) -> Result<Report, Failure> {
-        commands::cluster::init::run(&convert(args)).map(|facts| facts.report())
+        Ok(report(commands::cluster::init::run(&convert(args))?))
     }
 }
 
@@ -267,13 +260,11 @@ pub mod group {
     use super::*;
 
     pub fn issue(global: &Global, args: &Issue) -> Result<Report, Failure> {
-        commands::party::group::issue(&context(global), &convert(args)).map(|facts| facts.report())
+        Ok(report(commands::party::group::issue(&context(global), &convert(args))?))
     }
 
     pub async fn run(global: &Global, args: &Group) -> Result<Report, Failure> {
-        commands::party::group::run(&context(global), &args.clone().try_into()?)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::party::group::run(&context(global), &args.clone().try_into()?).await?))
     }
 }
 
@@ -282,12 +273,12 @@ pub mod grpc {
 
     pub fn pass(global: &Global, name: Option<&str>) -> Result<Report, Failure> {
         let args = own::ClientPass { name: name.map(Into::into), ..Default::default() };
-        commands::party::grpc::pass(&context(global), &args).map(|facts| facts.report())
+        Ok(report(commands::party::grpc::pass(&context(global), &args)?))
     }
 
     pub async fn tls_root(global: &Global, name: Option<&str>) -> Result<Report, Failure> {
         let args = own::ClientTlsRoot { name: name.map(Into::into), ..Default::default() };
-        commands::party::grpc::tls_root(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::party::grpc::tls_root(&context(global), &args).await?))
     }
 }
 
@@ -295,9 +286,7 @@ pub mod import {
     use super::*;
 
     pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
-        commands::key::import::run(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::import::run(&context(global), &convert(args)).await?))
     }
 }
 
@@ -305,22 +294,20 @@ pub mod key {
     use super::*;
 
     pub async fn create(global: &Global, args: &KeyCreate) -> Result<Report, Failure> {
-        commands::key::create::create(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::create::create(&context(global), &convert(args)).await?))
     }
 
     pub async fn list(global: &Global, args: &KeyList) -> Result<Report, Failure> {
-        commands::key::list::run(&context(global), &convert(args)).await.map(|facts| facts.report())
+        Ok(report(commands::key::list::run(&context(global), &convert(args)).await?))
     }
 
     pub async fn show(global: &Global, args: &KeyShow) -> Result<Option<Report>, Failure> {
-        commands::key::show::run(&context(global), &convert(args)).await
+        Ok(commands::key::show::run(&context(global), &convert(args)).await?.map(Into::into))
     }
 
     pub async fn who_owns(global: &Global, name: &str) -> Result<Report, Failure> {
         let client = context(global).client()?;
-        commands::who_owns::owners::Owners::read(&client, name).await.map(|facts| facts.report())
+        Ok(report(commands::who_owns::owners::Owners::read(&client, name).await?))
     }
 }
 
@@ -328,39 +315,27 @@ pub mod key_state {
     use super::*;
 
     pub async fn cancel_deletion(global: &Global, args: &KeyNamed) -> Result<Report, Failure> {
-        commands::key::state::cancel_deletion(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::state::cancel_deletion(&context(global), &convert(args)).await?))
     }
 
     pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Failure> {
-        commands::key::state::describe(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::state::describe(&context(global), &convert(args)).await?))
     }
 
     pub async fn disable(global: &Global, args: &KeyAble) -> Result<Report, Failure> {
-        commands::key::state::disable(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::state::disable(&context(global), &convert(args)).await?))
     }
 
     pub async fn enable(global: &Global, args: &KeyAble) -> Result<Report, Failure> {
-        commands::key::state::enable(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::state::enable(&context(global), &convert(args)).await?))
     }
 
     pub async fn require(global: &Global, args: &KeyRequire) -> Result<Report, Failure> {
-        commands::key::state::require(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::state::require(&context(global), &convert(args)).await?))
     }
 
     pub async fn schedule_deletion(global: &Global, args: &KeyDelete) -> Result<Report, Failure> {
-        commands::key::state::schedule_deletion(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::state::schedule_deletion(&context(global), &convert(args)).await?))
     }
 }
 
@@ -368,7 +343,7 @@ pub mod keygen {
     use super::*;
 
     pub fn run(args: &Keygen, role: Role) -> Result<Report, Failure> {
-        commands::party::keygen::run(&convert(args), role).map(|facts| facts.report())
+        Ok(report(commands::party::keygen::run(&convert(args), role)?))
     }
 }
 
@@ -379,15 +354,17 @@ pub mod members {
         global: &Global,
         args: &ClusterCoordinator,
     ) -> Result<Report, Failure> {
-        commands::cluster::members::coordinator(&context(global), &args.clone().try_into()?)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(
+            commands::cluster::members::coordinator(&context(global), &args.clone().try_into()?)
+                .await?,
+        ))
     }
 
     pub async fn operator(global: &Global, args: &ClusterOperator) -> Result<Report, Failure> {
-        commands::cluster::members::operator(&context(global), &args.clone().try_into()?)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(
+            commands::cluster::members::operator(&context(global), &args.clone().try_into()?)
+                .await?,
+        ))
     }
 }
 
@@ -395,27 +372,29 @@ pub mod order {
     use super::*;
 
     pub use super::{orders as directory, orders_submit as submit_directory, resolve};
-    pub use crate::{io::prompt::confirmed, ordering::Fate};
+    pub use crate::ordering::Fate;
+
+    pub fn confirmed(question: &str) -> Result<bool, Failure> {
+        Ok(crate::io::prompt::confirmed(question)?)
+    }
 
     pub async fn list(global: &Global) -> Result<Report, Failure> {
-        commands::order::history::list(&context(global), &Default::default())
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::order::history::list(&context(global), &Default::default()).await?))
     }
 
     pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
         let args = own::OrderShow { file: file.into(), ..Default::default() };
-        commands::order::file::show(&context(global), &args).await
+        Ok(commands::order::file::show(&context(global), &args).await?.into())
     }
 
     pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Failure> {
         let args = own::OrderSign { file: file.into(), yes, ..Default::default() };
-        commands::order::file::sign(&context(global), &args).await
+        Ok(commands::order::file::sign(&context(global), &args).await?.into())
     }
 
     pub async fn submit_file(global: &Global, file: &Path) -> Result<Report, Failure> {
         let args = own::OrderSubmit { file: file.into(), ..Default::default() };
-        commands::order::submit::run(&context(global), &args).await
+        Ok(commands::order::submit::run(&context(global), &args).await?.into())
     }
 
     pub async fn make(
@@ -426,7 +405,7 @@ pub mod order {
     ) -> Result<Fate, Failure> {
         let out: own::OrderOut = convert(out);
         let order = operator.draft(action, predecessor, crate::ordering::life(&out));
-        crate::ordering::give(operator, &order, &out).await
+        Ok(crate::ordering::give(operator, &order, &out).await?)
     }
 }
 
@@ -435,12 +414,12 @@ pub mod orders {
 
     pub async fn show(global: &Global, dir: &Path) -> Result<Report, Failure> {
         let args = own::OrderShow { file: dir.into(), ..Default::default() };
-        commands::order::directory::show(&context(global), &args).await
+        Ok(commands::order::directory::show(&context(global), &args).await?.into())
     }
 
     pub async fn sign(global: &Global, dir: &Path, yes: bool) -> Result<Report, Failure> {
         let args = own::OrderSign { file: dir.into(), yes, ..Default::default() };
-        commands::order::directory::sign(&context(global), &args).await
+        Ok(commands::order::directory::sign(&context(global), &args).await?.into())
     }
 }
 
@@ -449,7 +428,7 @@ pub mod orders_submit {
 
     pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Failure> {
         let args = own::OrderSubmit { file: dir.into(), at_once, ..Default::default() };
-        commands::order::submit::run(&context(global), &args).await
+        Ok(commands::order::submit::run(&context(global), &args).await?.into())
     }
 }
 
@@ -458,11 +437,11 @@ pub mod paper {
 
     pub fn backup(global: &Global, out: Option<&Path>) -> Result<Report, Failure> {
         let args = own::Backup { out: out.map(Into::into), ..Default::default() };
-        commands::party::paper::backup(&context(global), &args).map(|facts| facts.report())
+        Ok(report(commands::party::paper::backup(&context(global), &args)?))
     }
 
     pub fn restore(args: &Restore, role: Role) -> Result<Report, Failure> {
-        commands::party::paper::restore(&convert(args), role).map(|facts| facts.report())
+        Ok(report(commands::party::paper::restore(&convert(args), role)?))
     }
 }
 
@@ -470,11 +449,11 @@ pub mod plan {
     use super::*;
 
     pub async fn apply(global: &Global, args: &ClusterApply) -> Result<Report, Failure> {
-        commands::cluster::plan::apply(&context(global), &convert(args)).await
+        Ok(commands::cluster::plan::apply(&context(global), &convert(args)).await?.into())
     }
 
     pub async fn plan(global: &Global) -> Result<Report, Failure> {
-        commands::cluster::plan::plan(&context(global)).await.map(|facts| facts.report())
+        Ok(report(commands::cluster::plan::plan(&context(global)).await?))
     }
 }
 
@@ -493,7 +472,7 @@ pub mod resolve {
             order: convert(order),
             ..Default::default()
         };
-        commands::order::resolve::run(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::order::resolve::run(&context(global), &args).await?))
     }
 }
 
@@ -502,9 +481,7 @@ pub mod roster {
 
     pub async fn add(global: &Global, node: &NodeFile, out: &RosterOut) -> Result<Report, Failure> {
         let args = own::ClusterAdd { node: convert(node), out: convert(out), ..Default::default() };
-        commands::cluster::roster::nodes::add(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::cluster::roster::nodes::add(&context(global), &args).await?))
     }
 
     pub async fn endpoint(
@@ -519,9 +496,7 @@ pub mod roster {
             out: convert(out),
             ..Default::default()
         };
-        commands::cluster::roster::nodes::endpoint(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::cluster::roster::nodes::endpoint(&context(global), &args).await?))
     }
 
     pub async fn remove(
@@ -536,9 +511,7 @@ pub mod roster {
             out: convert(out),
             ..Default::default()
         };
-        commands::cluster::roster::nodes::remove(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::cluster::roster::nodes::remove(&context(global), &args).await?))
     }
 
     pub async fn replace(
@@ -555,19 +528,17 @@ pub mod roster {
             out: convert(out),
             ..Default::default()
         };
-        commands::cluster::roster::nodes::replace(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::cluster::roster::nodes::replace(&context(global), &args).await?))
     }
 
     pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Failure> {
         let args = own::ClusterSign { file: file.into(), yes, ..Default::default() };
-        commands::cluster::roster::sign(&context(global), &args).await
+        Ok(commands::cluster::roster::sign(&context(global), &args).await?.into())
     }
 
     pub async fn submit(global: &Global, file: &Path) -> Result<Report, Failure> {
         let args = own::ClusterSubmit { file: file.into(), ..Default::default() };
-        commands::cluster::roster::submit(&context(global), &args).await.map(|facts| facts.report())
+        Ok(report(commands::cluster::roster::submit(&context(global), &args).await?))
     }
 }
 
@@ -584,9 +555,7 @@ pub mod roster_resolve {
             how: convert(how),
             ..Default::default()
         };
-        commands::cluster::roster::resolve::run(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::cluster::roster::resolve::run(&context(global), &args).await?))
     }
 }
 
@@ -594,9 +563,7 @@ pub mod rotate {
     use super::*;
 
     pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
-        commands::key::rotate::run(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::rotate::run(&context(global), &convert(args)).await?))
     }
 }
 
@@ -604,9 +571,7 @@ pub mod schedule_rotation {
     use super::*;
 
     pub async fn run(global: &Global, args: &KeyScheduleRotation) -> Result<Report, Failure> {
-        commands::key::schedule_rotation::run(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::key::schedule_rotation::run(&context(global), &convert(args)).await?))
     }
 }
 
@@ -616,29 +581,23 @@ pub mod share {
     pub use super::{share_overview as overview, share_status as status};
 
     pub async fn drain(global: &Global, args: &ShareDrain) -> Result<Report, Failure> {
-        commands::share::moves::drain(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::share::moves::drain(&context(global), &convert(args)).await?))
     }
 
     pub async fn refresh(global: &Global, args: &ShareRefresh) -> Result<Report, Failure> {
-        commands::share::moves::refresh(&context(global), &convert(args)).await
+        Ok(commands::share::moves::refresh(&context(global), &convert(args)).await?.into())
     }
 
     pub async fn repair(global: &Global, args: &ShareRepair) -> Result<Report, Failure> {
-        commands::share::moves::repair(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::share::moves::repair(&context(global), &convert(args)).await?))
     }
 
     pub async fn reshare(global: &Global, args: &ShareReshare) -> Result<Report, Failure> {
-        commands::share::moves::reshare(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::share::moves::reshare(&context(global), &convert(args)).await?))
     }
 
     pub async fn schedule(global: &Global, args: &ShareSchedule) -> Result<Report, Failure> {
-        commands::share::moves::schedule(&context(global), &convert(args)).await
+        Ok(commands::share::moves::schedule(&context(global), &convert(args)).await?.into())
     }
 }
 
@@ -646,9 +605,7 @@ pub mod share_overview {
     use super::*;
 
     pub async fn run(global: &Global, args: &ShareStatus) -> Result<Report, Failure> {
-        commands::share::overview::run(&context(global), &convert(args))
-            .await
-            .map(|facts| facts.report())
+        Ok(report(commands::share::overview::run(&context(global), &convert(args)).await?))
     }
 }
 
@@ -665,7 +622,7 @@ pub mod share_status {
         check: Option<Severity>,
     ) -> Result<Report, Failure> {
         let args = own::ShareStatus { check, ..Default::default() };
-        commands::share::status::run(&context(global), key, &args).await.map(|facts| facts.report())
+        Ok(report(commands::share::status::run(&context(global), key, &args).await?))
     }
 }
 
@@ -675,7 +632,7 @@ pub mod sign {
     pub use super::verify::run as verify;
 
     pub async fn sign(global: &Global, args: &Sign) -> Result<(), Failure> {
-        commands::sign::run(&context(global), &convert(args)).await
+        Ok(commands::sign::run(&context(global), &convert(args)).await?)
     }
 }
 
@@ -683,7 +640,7 @@ pub mod verify {
     use super::*;
 
     pub async fn run(global: &Global, args: &Verify) -> Result<Option<Report>, Failure> {
-        commands::sign::verify::run(&context(global), &convert(args)).await
+        Ok(commands::sign::verify::run(&context(global), &convert(args)).await?.map(Into::into))
     }
 }
 
@@ -691,6 +648,6 @@ pub mod witnesses {
     use super::*;
 
     pub async fn show(global: &Global) -> Result<Report, Failure> {
-        commands::audit::witnesses::show(&context(global)).await
+        Ok(commands::audit::witnesses::show(&context(global)).await?.into())
     }
 }

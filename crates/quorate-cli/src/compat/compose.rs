@@ -1,7 +1,5 @@
 //! The released functions that build orders.
 
-pub use crate::ordering::compose::order;
-
 use crate::{
     commands::key::create::new_key,
     compat::{args, convert},
@@ -13,7 +11,9 @@ use quorate_client::{
     admin::{AdminError, internal},
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{Committee, CreateKey, Grant, Millis, PartyName, Roster};
+use quorate_types::{
+    Action, Cluster, Committee, CreateKey, Grant, Hash, Millis, Order, PartyName, Roster,
+};
 
 /// A client that the cluster knows.
 #[derive(Clone, Debug)]
@@ -22,6 +22,17 @@ pub struct KnownClient {
     pub name: PartyName,
     /// The client's public identity key.
     pub key: PublicKey,
+}
+
+pub fn order(
+    cluster: &Cluster,
+    action: Action,
+    predecessor: Hash,
+    now: Millis,
+    life_days: u64,
+    rng: &mut impl rand::Rng,
+) -> Result<Order, Failure> {
+    Ok(crate::ordering::compose::order(cluster, action, predecessor, now, life_days, rng)?)
 }
 
 /// The first epoch number that a new order for a key may allow: above the ranges of the orders

@@ -107,5 +107,5 @@ pub fn of_keys(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
 /// The failure for `--check`, if any finding has at least that severity.
 #[must_use]
 pub fn attention(found: &[Finding], check: Option<Severity>) -> Option<Failure> {
-    check::attention(&found.iter().map(Finding::to_sdk).collect::<Vec<_>>(), check)
+    check::attention(&found.iter().map(Finding::to_sdk).collect::<Vec<_>>(), check).map(Into::into)
 }

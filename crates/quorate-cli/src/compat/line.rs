@@ -35,7 +35,7 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         let report = super::cmd::key::who_owns(&cli.global, key).await?;
         return report.print(cli.global.output).map_err(|e| Failure::io("stdout", &e));
     }
-    own::Cli::try_from(cli.clone())?.run().await
+    Ok(own::Cli::try_from(cli.clone())?.run().await?)
 }
 
 pub(super) fn context(global: &Global) -> Context {

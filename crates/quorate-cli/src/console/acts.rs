@@ -6,7 +6,7 @@ use crate::{
         order::{approve, waiting},
     },
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report},
     ordering::ordering,
     render,

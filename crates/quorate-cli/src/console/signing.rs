@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::{Failure, code::WAITING},
+    error::{Failure, code::WAITING},
     io::output::{Report, tell},
 };
 use http::StatusCode;

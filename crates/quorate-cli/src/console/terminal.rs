@@ -1,6 +1,6 @@
 //! Asks for consent on the terminal in which the console runs. No request can give that consent.
 
-use crate::{failure::Failure, io::output::tell, timing::CONSOLE_QUESTION};
+use crate::{error::Failure, io::output::tell, timing::CONSOLE_QUESTION};
 use rustix::{
     process::getpgrp,
     termios::{QueueSelector, tcflush, tcgetpgrp},

@@ -1,6 +1,6 @@
 //! SIGHUP, which tells of a closed terminal, but which services get as a request to reload.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use std::fs::File;
 use tokio::signal::unix::{SignalKind, signal};
 

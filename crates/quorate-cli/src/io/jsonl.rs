@@ -7,7 +7,7 @@ mod object;
 
 use self::object::Members;
 use super::{destination::Destination, output::count, text_stream::Utf8};
-use crate::failure::Failure;
+use crate::error::Failure;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value, json};
 use std::io::{BufRead, Read, Write};
@@ -172,8 +172,12 @@ fn write(
 ) -> Result<(), Failure> {
     // A failed item still gets its line, with the error in place of a result.
     let line = result.and_then(|fields| encode(id, fields)).or_else(|failure| {
-        failed.note(failure.code);
-        let fields = [("error", json!(failure.to_string())), ("exit_code", json!(failure.code))];
+        let fields = [
+            ("error", json!(failure.to_string())),
+            ("exit_code", json!(failure.code)),
+            ("code", json!(failure.diagnostic().code.name)),
+        ];
+        failed.note(failure);
         encode(id, Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value))))
     })?;
     output.write_all(&line).map_err(|e| Failure::io("output", &e))
@@ -210,31 +214,27 @@ fn too_long(line: impl std::fmt::Display) -> Failure {
     ))
 }
 
-/// The number of failed lines, with the exit code of the first.
+/// The number of failed lines, with the failure of the first.
 #[derive(Default)]
 struct Failed {
     count: u64,
-    code: u8,
+    first: Option<Failure>,
 }
 
 impl Failed {
-    fn note(&mut self, code: u8) {
-        if self.count == 0 {
-            self.code = code;
-        }
+    fn note(&mut self, failure: Failure) {
+        self.first.get_or_insert(failure);
         self.count += 1;
     }
 
     fn end(&self, total: u64) -> Result<(), Failure> {
-        if self.count == 0 {
-            return Ok(());
-        }
+        let Some(first) = &self.first else { return Ok(()) };
         let message = format!(
             "{} of {} failed; their output lines give the reasons",
             self.count,
             count(total, "line", "lines")
         );
-        Err(Failure::with_code(self.code, message))
+        Err(first.summarized(message))
     }
 }
 

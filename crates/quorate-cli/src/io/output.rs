@@ -1,6 +1,6 @@
 //! The output of commands: text for people, or one JSON document for programs.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use clap::ValueEnum;
 use quorate_host::visible;
 use rustix::termios::tcgetwinsize;
@@ -22,24 +22,24 @@ pub enum Output {
 
 /// A command's result in both forms.
 #[derive(Debug, Default)]
-pub struct Report {
+pub(crate) struct Report {
     /// Lines for people, without the last newline.
-    pub text: String,
+    pub(crate) text: String,
     /// The result for programs.
-    pub json: Value,
+    pub(crate) json: Value,
     /// A failure to exit with after the result is printed, as with `--check`.
-    pub ends: Option<Failure>,
+    pub(crate) ends: Option<Failure>,
 }
 
 impl Report {
     /// Creates the report of a successful command.
-    pub fn new(text: impl Into<String>, json: Value) -> Self {
+    pub(crate) fn new(text: impl Into<String>, json: Value) -> Self {
         Self { text: text.into(), json, ends: None }
     }
 
     /// Sets the failure to exit with after printing.
     #[must_use]
-    pub fn ending(self, ends: Option<Failure>) -> Self {
+    pub(crate) fn ending(self, ends: Option<Failure>) -> Self {
         Self { ends, ..self }
     }
 
@@ -48,7 +48,7 @@ impl Report {
     /// # Errors
     /// Fails if stdout cannot be written. A closed pipe is no error, since the work is already
     /// done.
-    pub fn print(&self, output: Output) -> std::io::Result<()> {
+    pub(crate) fn print(&self, output: Output) -> std::io::Result<()> {
         let mut out = std::io::stdout().lock();
         let printed = match output {
             // An empty report prints nothing, not even a newline.
@@ -87,7 +87,7 @@ pub(crate) fn joined<const N: usize>(parts: [Value; N]) -> Value {
 /// Prints a line of a command that prints more later.
 ///
 /// # Errors
-/// Fails if stdout cannot be written; [`code::UNREAD`](crate::failure::code::UNREAD) if nobody reads it any more.
+/// Fails if stdout cannot be written; [`code::UNREAD`](crate::error::code::UNREAD) if nobody reads it any more.
 pub(crate) fn print_line(line: impl Display) -> Result<(), Failure> {
     writeln!(std::io::stdout(), "{}", visible::text(&line.to_string()))
         .map_err(|e| Failure::io("stdout", &e))

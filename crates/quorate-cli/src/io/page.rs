@@ -1,7 +1,7 @@
 //! The four lines of a secret on a page: an identity's key, or a custodian's seed.
 
 use super::text_file;
-use crate::failure::Failure;
+use crate::error::Failure;
 use quorate_client::Role;
 use quorate_types::{Format, armor::Title, paper};
 use std::{io::IsTerminal, path::Path};

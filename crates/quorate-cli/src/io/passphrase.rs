@@ -1,6 +1,6 @@
 //! Obtains the passphrase of an identity key, from a file or the terminal.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use quorate_types::text;
 use std::{
     env,

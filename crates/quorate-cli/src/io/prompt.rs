@@ -1,13 +1,13 @@
 //! Confirmations on the terminal.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use std::io::{IsTerminal, Write};
 
 /// Asks a yes-or-no question on the terminal. The default is no.
 ///
 /// # Errors
 /// Fails without a terminal, or if it cannot be read.
-pub fn confirmed(question: &str) -> Result<bool, Failure> {
+pub(crate) fn confirmed(question: &str) -> Result<bool, Failure> {
     // Piped input is data, and must never count as consent.
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage("confirmation needs a terminal: say --yes"));

@@ -2,7 +2,7 @@
 //! memberships.
 
 use super::destination::STANDARD_STREAM;
-use crate::failure::Failure;
+use crate::error::Failure;
 use quorate_client::file;
 use quorate_types::{
     Format,
@@ -28,7 +28,7 @@ const MAX: u64 = armor::MAX_TEXT as u64;
 ///
 /// # Errors
 /// Fails on an I/O error or an unknown encoding.
-pub fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
     if path.as_os_str() != STANDARD_STREAM {
         return file::read_text(path, MAX).map_err(Failure::new);
     }
@@ -47,7 +47,7 @@ pub fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
 ///
 /// # Errors
 /// As [`read`], and if the text has no such value.
-pub fn read_armored<F: Format>(title: Title, path: &Path) -> Result<F, Failure> {
+pub(crate) fn read_armored<F: Format>(title: Title, path: &Path) -> Result<F, Failure> {
     parse_armored(title, path, &read(path)?)
 }
 
@@ -63,7 +63,7 @@ pub(super) fn parse_armored<F: Format>(
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
+pub(crate) fn write(path: &Path, text: &str) -> Result<(), Failure> {
     if path.as_os_str() == STANDARD_STREAM {
         return io::stdout().write_all(text.as_bytes()).map_err(|e| Failure::io("stdout", &e));
     }
@@ -74,7 +74,7 @@ pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if the file exists, or on an I/O error.
-pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let is_stream = std::fs::metadata(path).is_ok_and(|found| !found.is_file() && !found.is_dir());
     let io = |e: io::Error| Failure::io(path.display(), &e);
     let mut options = OpenOptions::new();

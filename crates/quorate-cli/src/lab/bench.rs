@@ -22,7 +22,7 @@ use super::floor::{self, Floor, micros};
 use crate::{
     commands::share::moves::refresh_once,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, Report, joined},
     timing,
 };

@@ -11,7 +11,7 @@ use self::{
     story::Story,
 };
 use super::{local::LocalCluster, new_key};
-use crate::{commands, context::Context, failure::Failure, io::output::print_line, timing};
+use crate::{commands, context::Context, error::Failure, io::output::print_line, timing};
 use clap::Args;
 use quorate_client::{Client, EncryptionContext, Error, Home, Key};
 use quorate_types::Purpose;

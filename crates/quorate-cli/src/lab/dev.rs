@@ -6,7 +6,7 @@ use super::{local::LocalCluster, new_key};
 use crate::{
     commands,
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Progress, count, print_line},
 };
 use clap::Args;

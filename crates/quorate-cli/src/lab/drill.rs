@@ -17,7 +17,7 @@ mod trial;
 use self::{lose::DrillLose, restore::DrillRestore, seize::DrillSeize};
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Report, table},
 };
 use clap::{Args, Subcommand};

@@ -4,7 +4,7 @@
 //! The cluster has one operator, who signs without asking. Never use this on a real one.
 
 use super::local::LocalCluster;
-use crate::{commands::cluster::init::layout::cast, context::Context, failure::Failure, time::now};
+use crate::{commands::cluster::init::layout::cast, context::Context, error::Failure, time::now};
 use quorate_client::{
     Error, Home, Operator,
     backup::{

@@ -3,7 +3,7 @@
 pub(crate) mod roster;
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::count,
     render,
 };
@@ -110,7 +110,7 @@ impl From<AdminError> for Failure {
             | AdminError::Replaced { .. } => code::FAILED,
             _ => code::USAGE,
         };
-        Self::with_code(code, message(&error))
+        Self::with_code(code, message(&error)).diagnosed(error.diagnostic())
     }
 }
 

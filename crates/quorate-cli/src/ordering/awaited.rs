@@ -4,7 +4,7 @@
 //! start them.
 
 use super::step::Taken;
-use crate::{failure::Failure, io::output::tell, render, timing};
+use crate::{error::Failure, io::output::tell, render, timing};
 use quorate_client::{Operator, board::Papers};
 use quorate_types::{Action, CreateKey, KeyVersion, NodeIndex, Order, absence};
 use serde_json::json;

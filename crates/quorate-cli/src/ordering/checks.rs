@@ -1,7 +1,7 @@
 //! The questions for the author of a risky order.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{output::count, prompt::confirmed},
     render,
 };

@@ -1,6 +1,6 @@
 //! The parts of orders that several commands build from their options, without any I/O.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use quorate_client::admin::{Clients, Tolerance, internal};
 use quorate_types::{Action, Cluster, Format, Hash, Millis, Order, order::check_rules};
 use rand::Rng;
@@ -22,7 +22,7 @@ pub(crate) fn named_or_all(names: &[String]) -> Clients {
 ///
 /// # Errors
 /// Fails with the rule that the order breaks.
-pub fn order(
+pub(crate) fn order(
     cluster: &Cluster,
     action: Action,
     predecessor: Hash,

@@ -2,7 +2,7 @@
 
 use super::{Fate, Handed, OrderOut, drafter, hand_on_orders, result, sign, unexpected};
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     render,
 };
 use quorate_client::{Operator, PublicKey, ordering::Receipt};

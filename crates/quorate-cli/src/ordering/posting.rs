@@ -1,7 +1,7 @@
 //! Gives an order that lives on the board, and reports which nodes hold it.
 
 use super::{Handed, OrderOut, caution, hand_on, life, ordering, step::Taken, unexpected};
-use crate::{failure::Failure, io::output::Render, render};
+use crate::{error::Failure, io::output::Render, render};
 use quorate_board::{Notice, VerifiedPosting};
 use quorate_client::{
     Operator,

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     context::Reader,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::count,
     render,
     timing::NAME_LOOKUP_TIMEOUT,

@@ -6,7 +6,7 @@ use super::{
     ordering, strict, warn_of_culprits,
 };
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{output::Progress, pace::progress_line},
 };
 use quorate_client::{

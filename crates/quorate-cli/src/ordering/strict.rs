@@ -4,7 +4,7 @@
 //! this. So the path of orders notes it for the task, and no command can forget to pass it on.
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::Report,
 };
 use quorate_client::board::{FreezeTarget, Papers};

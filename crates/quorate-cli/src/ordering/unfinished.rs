@@ -6,7 +6,7 @@
 use super::{read, step};
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::text_file,
 };
 use quorate_client::Operator;

@@ -30,7 +30,7 @@ use crate::{
     },
     console::Console,
     context::Context,
-    failure::{Failure, exit_codes},
+    error::{Failure, exit_codes},
     lab::{self, bench::Bench, demo::Demo, dev::Dev, drill::Drill},
     ordering::strict,
 };

@@ -2,7 +2,7 @@
 
 use super::{cli::Cli, examples};
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::output::{Report, count},
 };
 use clap::{Args, Command, CommandFactory};
@@ -91,9 +91,7 @@ fn render(man: &Man, path: &str) -> io::Result<Vec<u8>> {
     for line in examples::lines(path) {
         roff.text([roman(line)]);
     }
-    roff.control("fi", [])
-        .control("SH", ["EXIT STATUS"])
-        .text([roman(crate::failure::exit_codes())]);
+    roff.control("fi", []).control("SH", ["EXIT STATUS"]).text([roman(crate::error::exit_codes())]);
 
     let mut page = Vec::new();
     man.render(&mut page)?;

@@ -1,6 +1,6 @@
 //! The report of a command whose order may have to go further before it takes effect.
 
-use crate::{failure::Failure, io::output::Render};
+use crate::{error::Failure, io::output::Render};
 use serde_json::{Value, json};
 
 pub(crate) enum Ordered<T> {

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::{Details, Failure, code},
+    error::{Failure, code},
     io::output::{Progress, Render, count, joined},
 };
 use clap::Args;
@@ -222,9 +222,8 @@ impl Render for Summary {
         let failures =
             self.0.iter().filter_map(|(log, result)| Some((log, result.as_ref().err()?)));
         // The exit code of an outage must not hide that of tampering.
-        let (log, Failure { message, code, details }) = failures
+        let (log, failure) = failures
             .reduce(|first, next| if next.1.code == code::VERIFICATION { next } else { first })?;
-        let details = Details { nodes: details.nodes.clone(), advice: details.advice };
-        Some(Failure { message: format!("{}: {message}", log.name), code: *code, details })
+        Some(failure.clone().reworded(|message| format!("{}: {message}", log.name)))
     }
 }

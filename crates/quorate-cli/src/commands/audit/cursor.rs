@@ -1,7 +1,7 @@
 //! The file in which an export or a watch keeps its position.
 
 use super::filter::AuditFilter;
-use crate::{failure::Failure, io::text_file::lock_cursor};
+use crate::{error::Failure, io::text_file::lock_cursor};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_client::{
     Client,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{destination::protect_input, output::tell},
     time::moment,
 };

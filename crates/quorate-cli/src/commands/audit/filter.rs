@@ -1,6 +1,6 @@
 //! Turns the options of a command into the SDK's filter.
 
-use crate::{context::Context, failure::Failure, time::moment, timing::NAME_LOOKUP_TIMEOUT};
+use crate::{context::Context, error::Failure, time::moment, timing::NAME_LOOKUP_TIMEOUT};
 use clap::Args;
 use quorate_client::{
     Client, Operator, PublicKey, Role,

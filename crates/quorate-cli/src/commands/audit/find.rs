@@ -3,7 +3,7 @@
 use super::filter::{self, AuditFilter, Names};
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, Report, count, joined},
     render::uses,
     time::moment,

@@ -3,7 +3,7 @@
 use super::{cursor::CursorFile, event::Event, filter::AuditFilter};
 use crate::{
     commands::order::history::{entries, key_topic},
-    failure::Failure,
+    error::Failure,
 };
 use quorate_client::{
     Client,

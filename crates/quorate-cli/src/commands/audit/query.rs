@@ -3,7 +3,7 @@
 use super::filter::{self, AuditFilter};
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Output, count, tell},
     render::uses,
     time::moment,

@@ -12,7 +12,7 @@ use self::{
 };
 use super::event::{self, Event, EventFormat};
 use crate::{
-    failure::Failure,
+    error::Failure,
     timing::{LONGEST_REDELIVERY_PAUSE, LONGEST_RETRY_AFTER, SHORTEST_WATCH_PAUSE},
 };
 use quorate_types::Cluster;

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::{Details, Failure, code},
+    error::{Failure, code},
     io::output::{Render, Report, joined, tell},
     render,
 };
@@ -82,7 +82,7 @@ impl Render for Tail {
 
 /// Names the node in the failure if it is unreachable, so that the coordinator is not blamed.
 async fn explain_failure(operator: &Operator, index: NodeIndex, error: Error) -> Failure {
-    let mut failure = Failure::from(error);
+    let failure = Failure::from(error);
     // A coordinator must not explain its own false answer away.
     if failure.code == code::VERIFICATION {
         return failure;
@@ -92,8 +92,7 @@ async fn explain_failure(operator: &Operator, index: NodeIndex, error: Error) ->
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
     if nodes.iter().any(|node| node.node == u32::from(index.get()) && !node.reachable) {
         let node = render::nodes(operator.cluster().roster(), &[index]);
-        failure.message = format!("{node} does not answer");
-        failure.details = Details::default();
+        return failure.summarized(format!("{node} does not answer"));
     }
     failure
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, Report, count, joined, table},
     render,
 };

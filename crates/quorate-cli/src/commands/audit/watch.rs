@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{hangup, output::tell},
     render::uses::unread_line,
     time::seconds,

@@ -3,7 +3,7 @@
 use super::verify::EVIDENCE;
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report, table},
     render,
 };

@@ -1,7 +1,7 @@
 //! Words the SDK's errors about backups in terms of commands and options.
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::count,
     ordering::with_options,
 };

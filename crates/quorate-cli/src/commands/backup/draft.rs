@@ -7,7 +7,7 @@ use super::{
 use crate::{
     commands::review::cautions,
     context::{Context, require_operator},
-    failure::Failure,
+    error::Failure,
     io::page,
     ordering::{Handed, OrderOut, advice::unsigned, hand_on, life, ordering},
     render::ordered::Ordered,

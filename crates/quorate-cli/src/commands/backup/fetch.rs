@@ -3,7 +3,7 @@
 use super::{describe, progress, verify::Verified};
 use crate::{
     context::{Context, require_operator},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Progress, Render, count, joined},
 };
 use clap::Args;

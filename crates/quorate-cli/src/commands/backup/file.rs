@@ -4,7 +4,7 @@ use super::{describe, progress, status::report_json};
 use crate::{
     commands::review,
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, Report, count, joined},
         text_file,

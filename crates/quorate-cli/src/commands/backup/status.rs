@@ -7,7 +7,7 @@ use super::{
 use crate::{
     commands::check::{CheckLevel, verdict},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, count, joined, table},
     render,
     time::now,

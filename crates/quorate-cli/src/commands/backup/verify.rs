@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, count, joined},
     render,
     time::now,

@@ -3,7 +3,7 @@
 use crate::{
     commands::check::{CheckLevel, verdict},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Output, Render, joined},
     ordering::admin,
     render,

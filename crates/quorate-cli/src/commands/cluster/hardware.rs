@@ -1,7 +1,7 @@
 //! `quorate cluster operator hardware`: the next roster, in which an operator has another SSH key.
 
 use super::roster::{Changing, change_as, report::RosterReport};
-use crate::{commands::party::keygen::read_ssh_key, context::Context, failure::Failure};
+use crate::{commands::party::keygen::read_ssh_key, context::Context, error::Failure};
 use clap::Args;
 use quorate_client::{admin::NewOperator, ssh_agent::SshAgent};
 use quorate_types::OperatorCard;

@@ -2,7 +2,7 @@
 
 use crate::{
     context::{Context, require_operator},
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report},
     ordering::{OrderOut, posting},
     render,

@@ -7,7 +7,7 @@ pub(crate) mod homes;
 pub mod layout;
 
 use self::homes::InitReport;
-use crate::{commands::party::paper, failure::Failure};
+use crate::{commands::party::paper, error::Failure};
 use clap::Args;
 use std::{
     io::{IsTerminal, Write},

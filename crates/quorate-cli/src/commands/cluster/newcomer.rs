@@ -1,6 +1,6 @@
 //! Reads a new operator from the command line.
 
-use crate::{failure::Failure, io::text_file};
+use crate::{error::Failure, io::text_file};
 use quorate_client::admin::NewOperator;
 use quorate_types::{PartyName, armor::Title, ids::parse_public_key};
 use std::path::Path;

@@ -6,7 +6,7 @@ use crate::{
         moves::{Many, ShareHow},
     },
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, Report, count},
     ordering::admin,
     render::version_title,

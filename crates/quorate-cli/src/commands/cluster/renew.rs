@@ -8,7 +8,7 @@ mod waits;
 
 use crate::{
     context::{Context, require_operator},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Report, count},
         pace::progress_line,

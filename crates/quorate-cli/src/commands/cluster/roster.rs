@@ -10,7 +10,7 @@ use super::init::bundle;
 use crate::{
     commands::{review, schedules::Ending},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, Report},
         text_file,

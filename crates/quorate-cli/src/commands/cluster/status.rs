@@ -3,7 +3,7 @@
 use crate::{
     commands::check::{CheckLevel, verdict},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, count, table},
     ordering::admin,
     render,

@@ -7,7 +7,7 @@ use crate::{
         progress::working,
         verify::damaged,
     },
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, Report, count},
         text_file,

@@ -6,7 +6,7 @@ use crate::{
         describe::{self, field},
         progress::working,
     },
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, count},
         text_file,

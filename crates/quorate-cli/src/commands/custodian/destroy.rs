@@ -3,7 +3,7 @@
 use super::seed::{SeedSource, open};
 use crate::{
     commands::backup::describe,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, count},
     time::now,
 };

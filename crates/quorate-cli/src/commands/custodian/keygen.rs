@@ -2,7 +2,7 @@
 
 use super::seed::SeedSource;
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{
         page::{PAGE, SEED_TITLE, push_lines},
         text_file,

@@ -2,7 +2,7 @@
 
 use crate::{
     commands::backup::verify,
-    failure::Failure,
+    error::Failure,
     io::{
         page::{read_seed, typed_lines},
         text_file,

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     commands::legal::Legal,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         armored::{Sealed, unarmored},
         destination::{Content, Destination, STANDARD_STREAM, is_same_file, stream_metadata},
@@ -127,7 +127,7 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
     let output = Sealed::open(args.out.as_deref(), *armor)?;
     let streamed = client.encrypt_stream(&key, input, output, &context).await?;
     warn(&client, &streamed.report);
-    streamed.writer.keep()
+    Ok(streamed.writer.keep()?)
 }
 
 #[derive(Debug, Default, Args)]
@@ -193,7 +193,7 @@ pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure>
     };
     warn(&client, &streamed.report);
     // Only now is the last chunk verified. A truncated stream must not leave an output file.
-    streamed.writer.keep()
+    Ok(streamed.writer.keep()?)
 }
 
 impl Decrypt {
@@ -299,7 +299,7 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
     let output = Sealed::open(args.out.as_deref(), args.armor)?;
     let streamed = client.reencrypt_stream(input, output, &from, &key, &to).await?;
     warn(&client, &streamed.report);
-    streamed.writer.keep()
+    Ok(streamed.writer.keep()?)
 }
 
 /// Re-encrypts a batch. An item that does not decrypt keeps its position, as an error.
@@ -321,7 +321,9 @@ async fn reencrypt_batch(
             let sealed = sealed.next().ok_or_else(|| Failure::new("no ciphertext was made"))?;
             Ok(bytes_field("ciphertext", &sealed))
         }
-        Err(error) => Err(Failure::with_code(error.exit_code(), error)),
+        Err(error) => {
+            Err(Failure::with_code(error.exit_code(), error).diagnosed(error.diagnostic()))
+        }
     };
     Ok(opened.iter().map(to_line).collect())
 }
@@ -355,7 +357,7 @@ pub(super) fn warn(client: &Client, report: &Report) {
 ///
 /// # Errors
 /// Fails for a pair without `=`, a name twice, and text that is too long.
-pub fn context(pairs: &[String]) -> Result<EncryptionContext, Failure> {
+pub(crate) fn context(pairs: &[String]) -> Result<EncryptionContext, Failure> {
     let mut map = BTreeMap::new();
     for pair in pairs {
         let (name, value) = pair

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     commands::legal::Legal,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination},
         jsonl::{bytes_field, write_line},
@@ -70,5 +70,5 @@ pub(crate) async fn run(cx: &Context, args: &DataKey) -> Result<(), Failure> {
         }
         left -= count;
     }
-    output.keep()
+    Ok(output.keep()?)
 }

@@ -4,7 +4,7 @@ use super::crypt::{context, input, warn};
 use crate::{
     commands::legal::Legal,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination, is_terminal},
         jsonl::{self, Item, bytes_field},
@@ -115,7 +115,7 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
         if json { document(&key, secret, encoding, &report) } else { encoded(secret, encoding) };
     let mut output = Destination::open(args.out.as_deref(), Content::Secret)?;
     output.write_all(&written).map_err(|e| Failure::io("output", &e))?;
-    output.keep()
+    Ok(output.keep()?)
 }
 
 /// Reads the whole input, up to the limit of a request.

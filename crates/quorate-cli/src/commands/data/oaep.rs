@@ -3,7 +3,7 @@
 
 use super::crypt::warn;
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination},
         jsonl::{self, Item, bytes_field},
@@ -218,5 +218,5 @@ fn with_size(file: &[u8], sizes: &[usize]) -> Option<Vec<u8>> {
 
 fn write(mut output: Destination, bytes: &[u8]) -> Result<(), Failure> {
     output.write_all(bytes).map_err(|e| Failure::io("output", &e))?;
-    output.keep()
+    Ok(output.keep()?)
 }

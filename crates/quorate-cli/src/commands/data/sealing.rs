@@ -2,13 +2,14 @@
 //! be no weaker than the input.
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     render,
     time::now,
 };
 use quorate_client::{
     Client, EncryptionContext, Error, Key, KeyAccess, KeyFacts, Standing,
     admin::internal::{GRANT_EXPIRY_NOTICE, notice_horizon},
+    error_codes::{Diagnostic, PENDING_DELETION},
 };
 use quorate_recovery::is_hold_revision;
 use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess, SetKeyState};
@@ -100,7 +101,8 @@ fn refuse_pending_deletion(key: &Key, state: &SetKeyState) -> Result<(), Failure
              quorate key cancel-deletion {name}",
             render::time(at)
         );
-        return Err(Failure::with_code(code::REFUSED, message));
+        let cause = Diagnostic::new(&PENDING_DELETION).with("key", name);
+        return Err(Failure::with_code(code::REFUSED, message).diagnosed(cause));
     }
     // Disabling can be undone at any time, so it only deserves a warning.
     if state.disabled.has(key.version()) {

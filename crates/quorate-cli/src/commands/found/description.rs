@@ -5,7 +5,7 @@ use crate::{
         export::{Toml, list},
         file::{Source, Word},
     },
-    failure::Failure,
+    error::Failure,
 };
 use quorate_client::{admin::internal, backup::CustodianCard};
 use quorate_crypto::{IdentityKey, MAX_COMMITTEE, PublicKey};

@@ -2,7 +2,7 @@
 
 use crate::{
     context::{Context, Reader},
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, joined},
         prompt::confirmed,

@@ -1,6 +1,6 @@
 //! `quorate key show --age` and `--age-identity`.
 
-use crate::{context::Context, failure::Failure};
+use crate::{context::Context, error::Failure};
 use age_plugin_quorate::{Identity, Recipient};
 use quorate_client::{Key, Role};
 

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     ordering::{
         OrderOut, admin,
         posting::{Outcome, give},

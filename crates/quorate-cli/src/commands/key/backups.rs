@@ -1,7 +1,7 @@
 //! What backups and recoveries keep of a key outside its nodes.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     render::{self, backups::Recovered},
 };
 use quorate_client::{Client, Key, Operator, admin::internal::Backups};

@@ -1,6 +1,6 @@
 //! The options `--claim` and `--add-claim` of `quorate key grant`.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use quorate_types::{Grantee, KeyGrant, RequiredClaim, SetAccess, claims::MAX_CLAIMS};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use super::{dealer, oaep, version};
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::Render,
     ordering::{
         self, Fate, OrderOut,

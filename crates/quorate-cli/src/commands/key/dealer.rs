@@ -2,7 +2,7 @@
 //! key in memory, imports it, and forgets it.
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     ordering::{self, Fate, OrderOut, inbox},
     render,
     timing::{COOLING_POLL_INTERVAL, SIGNATURE_POLL_INTERVAL},

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{output::Render, text_file},
     ordering::{self, Fate, OrderOut, admin, drafter, give},
     render::{self, ordered::Ordered},

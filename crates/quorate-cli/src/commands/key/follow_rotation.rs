@@ -5,7 +5,7 @@
 use super::rotate::NewVersion;
 use crate::{
     commands::share::{moves::ShareHow, single::move_key},
-    failure::Failure,
+    error::Failure,
     ordering::{OrderOut, strict},
     render,
 };

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         destination::protect_input,
         output::{Render, count, joined},

@@ -3,7 +3,7 @@
 use crate::{
     commands::check::{CheckLevel, attention},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Output, Render, count, joined, table},
     ordering::admin,
     render,

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, Report},
     ordering::OrderOut,
 };
@@ -79,14 +79,15 @@ pub(super) async fn run(cx: &Context, command: &Key) -> Result<Option<Report>, F
 
 impl From<MandateError> for Failure {
     fn from(error: MandateError) -> Self {
-        match error {
-            MandateError::Call(error) => error.into(),
-            MandateError::Unproven { .. } => Self::with_code(code::NO_QUORUM, error),
+        let code = match error {
+            MandateError::Call(error) => return error.into(),
+            MandateError::Unproven { .. } => code::NO_QUORUM,
             MandateError::Exists(_) | MandateError::NoKey(_) | MandateError::Contended(_) => {
-                Self::new(error)
+                code::FAILED
             }
-            _ => Self::with_code(code::REFUSED, error),
-        }
+            _ => code::REFUSED,
+        };
+        Self::with_code(code, &error).diagnosed(error.diagnostic())
     }
 }
 

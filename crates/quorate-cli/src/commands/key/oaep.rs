@@ -1,6 +1,6 @@
 //! What `quorate key` checks and prints for an RSA key that decrypts.
 
-use crate::{failure::Failure, io::prompt::confirmed};
+use crate::{error::Failure, io::prompt::confirmed};
 use quorate_client::{Key, Operator, VerifyingKey};
 use serde_json::Value;
 use std::io::{IsTerminal, stderr, stdin};

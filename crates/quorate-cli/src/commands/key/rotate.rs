@@ -9,7 +9,7 @@ use super::{
 use crate::{
     commands::schedules::rotation::RotationStatus,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::Render,
     ordering::{
         Fate, OrderOut,

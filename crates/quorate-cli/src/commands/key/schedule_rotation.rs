@@ -4,7 +4,7 @@ use super::rotate::{self, NewVersion};
 use crate::{
     commands::schedules::rotation::RotationStatus,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, count},
         prompt::confirmed,

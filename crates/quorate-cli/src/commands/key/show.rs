@@ -13,7 +13,7 @@ use crate::{
         rule::RefreshRule,
     },
     context::{Context, Reader},
-    failure::Failure,
+    error::Failure,
     io::{
         destination::is_terminal,
         output::{Render, Report, joined},

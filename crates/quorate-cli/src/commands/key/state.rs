@@ -5,7 +5,7 @@
 
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, joined, tell},
         prompt::confirmed,

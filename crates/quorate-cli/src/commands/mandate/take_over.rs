@@ -1,6 +1,6 @@
 //! `quorate mandate take-over`: a new holder grants itself all keys of its mandate.
 
-use crate::{context::Context, failure::Failure, io::output::Report};
+use crate::{context::Context, error::Failure, io::output::Report};
 use futures_util::{StreamExt, stream};
 use quorate_client::{Client, ErrorKind, MandateError, board::MandateStage};
 use quorate_types::KeyName;
@@ -38,7 +38,7 @@ pub(super) async fn run(cx: &Context, prefix: &KeyName) -> Result<Report, Failur
     )];
     lines.extend(left.iter().map(|(name, failure)| format!("  {name}: {}", failure.message)));
     let ends = left.first().map(|(_, failure)| {
-        Failure::with_code(failure.code, format!("not all keys are taken over: {count} left"))
+        failure.summarized(format!("not all keys are taken over: {count} left"))
     });
     let left: Value = left
         .iter()

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     ordering::{Done, OrderOut, drafter, give, ordering, report_fate},
     render::ordered::Ordered,
 };

@@ -4,7 +4,7 @@ use super::submit::{self, standing};
 use crate::{
     commands::{cluster::roster::Losing, review},
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Report, joined},
     ordering::{advice::unsigned, ordering, step::Step},
     render,

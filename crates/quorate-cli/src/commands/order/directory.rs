@@ -4,7 +4,7 @@ use super::file::{OrderShow, OrderSign};
 use crate::{
     commands::review::{ask, cautions, summary::Summary},
     context::{Context, require_operator},
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report, count, joined},
     ordering::{self, ordering, strict},
 };

@@ -4,7 +4,7 @@ use super::history;
 use crate::{
     commands::{backup::describe, review},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Report, count, joined},
         text_file,

@@ -3,7 +3,7 @@
 use crate::{
     commands::review,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Output, Render, tell},
     render::history::Entry,
     time::moment,

@@ -4,7 +4,7 @@ use super::watch;
 use crate::{
     commands::{audit::sink::PulseOptions, review},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Report, joined},
     ordering::ordering,
     render,

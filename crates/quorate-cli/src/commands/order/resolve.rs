@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     ordering::{Done, OrderOut, drafter, give, read, report_fate},
     render::ordered::Ordered,
 };

@@ -8,7 +8,7 @@ use crate::{
         share::single::describe_move,
     },
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, Report, count, joined},
         text_file,
@@ -140,9 +140,7 @@ fn many(
     let waiting =
         waiting.into_iter().map(|(key, text)| (key, Failure::with_code(code::WAITING, text)));
     let left: Vec<_> = failed.chain(waiting).collect();
-    // The command ends with the highest exit code of all keys. A wait must not hide a failure.
-    let codes = left.iter().map(|(_, failure)| failure.code);
-    let Some(code) = codes.max_by_key(|code| (*code != code::WAITING, *code)) else {
+    let Some(worst) = Failure::worst(left.iter().map(|(_, failure)| failure)) else {
         let json = json!({
             "orders": total, "done": done, "before": before, "seconds": seconds, "keys_per_second": rate,
         });
@@ -155,7 +153,7 @@ fn many(
     if stale < failures {
         lines.push("run the same command again to finish the rest".into());
     }
-    Err(Failure::with_code(code, lines.join("\n")))
+    Err(worst.summarized(lines.join("\n")))
 }
 
 /// Maximum number of failures to list.

@@ -3,7 +3,7 @@
 use super::history::wrong_id;
 use crate::{
     context::{Context, require_operator},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, Report},
     ordering::{
         Done, caution, ordering,

@@ -8,7 +8,7 @@ use crate::{
         sink::{MAX_EVENTS, Sink},
     },
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{hangup, output::tell, text_file},
     render,
     time::now,
@@ -73,7 +73,7 @@ pub(super) async fn run(cx: &Context, args: &OrderPending) -> Result<(), Failure
             }
             // A refusal at the start is the user's mistake. Later it could be a hostile coordinator's.
             Err(error) if was_read.is_none() && error.is_denied() => {
-                return Err(Failure::with_code(crate::failure::code::REFUSED, error));
+                return Err(error.into());
             }
             // One event for each outage: silence must not read like an empty inbox.
             Err(error) if was_read != Some(false) => {

@@ -3,7 +3,7 @@
 use super::keygen::CLIENT_CARD;
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, table},
         prompt::confirmed,

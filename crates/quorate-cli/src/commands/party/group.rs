@@ -2,7 +2,7 @@
 
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::output::Render,
     ordering::{Done, OrderOut, Revision, Unfinished, report_fate, revision::warn_of_unproven},
     render::{self, ordered::Ordered},

@@ -2,7 +2,7 @@
 
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::output::Render,
     time,
 };

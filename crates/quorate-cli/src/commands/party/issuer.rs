@@ -3,7 +3,7 @@
 use crate::{
     commands::running::{Running, boxed},
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::{hangup, output::Render},
     time::now,
 };

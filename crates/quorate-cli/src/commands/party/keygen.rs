@@ -1,7 +1,7 @@
 //! `quorate operator keygen` and `quorate client keygen`.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{output::Render, passphrase, text_file},
 };
 use clap::Args;

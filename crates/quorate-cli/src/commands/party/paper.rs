@@ -3,7 +3,7 @@
 use super::keygen::{self, Keygen, KeygenReport};
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::{
         output::Render,
         page::{PAGE, key_title, push_lines, read_key, typed_lines},

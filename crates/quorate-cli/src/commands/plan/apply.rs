@@ -12,7 +12,7 @@ use crate::{
         review,
     },
     context::{Context, require_operator},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Report, joined},
     ordering::{advice::unsigned, ordering, step::Step, strict},
     render,

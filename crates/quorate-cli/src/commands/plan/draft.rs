@@ -8,7 +8,7 @@ use super::{
     state::{self, State},
     wanted::{self, THRESHOLD, Wanted},
 };
-use crate::{failure::Failure, time::now};
+use crate::{error::Failure, time::now};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_board::{Notice, Posting, SignedPosting, VerifiedPosting};
 use quorate_client::{
@@ -286,7 +286,7 @@ impl Drafter<'_> {
     /// Gives a refusal its line. An outage keeps its own exit code.
     fn refused(&self, at: &Range<usize>, error: impl Into<Failure>) -> Failure {
         let failure = error.into();
-        if failure.code == crate::failure::code::NO_QUORUM {
+        if failure.code == crate::error::code::NO_QUORUM {
             failure
         } else {
             self.mistake(at, failure)

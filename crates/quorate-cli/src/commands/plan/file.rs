@@ -1,6 +1,6 @@
 //! The text of a cluster's file, and the line and suggestion of each mistake in it.
 
-use crate::{failure::Failure, io::text_file};
+use crate::{error::Failure, io::text_file};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,6 @@
 //! All that a file can state, as the nodes have signed it just now.
 
-use crate::{failure::Failure, time::now};
+use crate::{error::Failure, time::now};
 use quorate_board::{
     Notice, Section, approvals,
     cooling::{Waits, announced_order},

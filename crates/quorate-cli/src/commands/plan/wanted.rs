@@ -4,7 +4,7 @@ use super::{
     file::{self, Source, Word},
     state::State,
 };
-use crate::{failure::Failure, time};
+use crate::{error::Failure, time};
 use quorate_board::approvals::{self, Approver};
 use quorate_client::{
     admin::{NewKey, Nodes, Threshold, internal},

@@ -1,7 +1,7 @@
 //! Words the errors of a recovery in terms of commands and options.
 
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::count,
 };
 use quorate_client::{

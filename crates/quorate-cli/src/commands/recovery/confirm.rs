@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, count, tell},
         prompt::confirmed,

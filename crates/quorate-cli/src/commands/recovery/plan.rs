@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Progress, Render, count, joined, tell},
         prompt::confirmed,

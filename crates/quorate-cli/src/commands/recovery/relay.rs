@@ -10,7 +10,7 @@ use super::{
 use crate::{
     commands::relay::{self, Awaited, Join, Meeting, failed, flush},
     context::{self, Context},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, Report, print_line, tell},
         text_file,

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, count, tell},
     render,
 };

@@ -6,7 +6,7 @@ use super::outlook::{
 };
 use crate::{
     context::{self, Context},
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, count, joined, table, tell},
         prompt::confirmed,

@@ -1,7 +1,7 @@
 //! Describes for each version of a key whether a refresh schedule covers it.
 
 use super::Schedule;
-use crate::{failure::Failure, ordering::admin};
+use crate::{error::Failure, ordering::admin};
 use quorate_client::{Key, Operator, admin::RefreshCoverage};
 use serde_json::{Value, json};
 

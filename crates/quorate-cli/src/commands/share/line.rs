@@ -1,7 +1,7 @@
 //! One line of `quorate share status` for all keys.
 
 use super::status::{Status, spare_cell, wrap_cell, wrap_spare};
-use crate::{failure::Failure, render::version_title};
+use crate::{error::Failure, render::version_title};
 use quorate_client::{KeySummary, admin::hint::Hint};
 use quorate_quorum::holders::Obstacles;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use super::moves::{self, Many, ShareHow};
 use crate::{
     commands::schedules::Schedule,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         output::{Render, Report, count, joined},
         pace::progress_line,
@@ -239,17 +239,14 @@ pub(crate) struct ManyReport {
 impl ManyReport {
     /// Returns the failure that replaces the report if work is left.
     fn failure(&self, resume_advice: String) -> Option<Failure> {
-        // The command ends with the highest exit code of all keys.
-        // A wait must not hide a key that has failed.
-        let codes = self.failed.iter().map(|(_, failure)| failure.code);
-        if let Some(worst) = codes.max_by_key(|code| (*code != code::WAITING, *code)) {
+        if let Some(worst) = Failure::worst(self.failed.iter().map(|(_, failure)| failure)) {
             let mut lines = vec![self.text()];
             // A command whose options do not fit the keys would only fail again, and one
             // that waits would announce rivals.
             if self.failed.iter().any(|(_, f)| ![code::USAGE, code::WAITING].contains(&f.code)) {
                 lines.push(resume_advice);
             }
-            return Some(Failure::with_code(worst, lines.join("\n")));
+            return Some(worst.summarized(lines.join("\n")));
         }
         self.unrepaired.as_ref().map(|node| {
             let name = render::nodes(self.cluster.roster(), [node]);

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report},
     ordering::{OrderOut, admin, compose::tolerance},
     time::{now, seconds},

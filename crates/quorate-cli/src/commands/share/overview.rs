@@ -14,7 +14,7 @@ use crate::{
         schedules::rule::RefreshRule,
     },
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, count, joined, table},
     ordering::admin,
     render,

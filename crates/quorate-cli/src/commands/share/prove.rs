@@ -4,7 +4,7 @@ use super::status::ShareStatus;
 use crate::{
     commands::check::{CheckLevel, attention},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, count, table},
     render,
 };

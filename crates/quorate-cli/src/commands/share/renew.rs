@@ -5,7 +5,7 @@ use super::{
     moves::ShareSchedule,
 };
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::output::{Render, joined},
     ordering::{OrderOut, admin, drafter, give, inbox, sign},
 };
@@ -24,16 +24,12 @@ pub(super) async fn with_refreshes(
 ) -> Result<RenewReport, Failure> {
     let gaps = admin(operator).schedule_gaps().await?;
     let rotations = Rotations::renew(operator, &gaps.rotations, &args.how.order).await;
-    let worst = rotations.failed.iter().map(|(_, failure)| failure.code).max();
+    let worst = rotations.failed.iter().map(|(_, failure)| failure).max_by_key(|f| f.code).cloned();
     // Refresh schedules are renewed even if some rotation schedules failed.
     let change = Change::Renew(gaps.refreshes);
     match (many::run(operator, &args.many, &args.how, change, None).await, worst) {
-        (Err(failure), _) => {
-            Err(Failure::with_code(failure.code, rotations.below(failure.to_string())))
-        }
-        (Ok(refreshes), Some(code)) => {
-            Err(Failure::with_code(code, rotations.below(refreshes.text())))
-        }
+        (Err(failure), _) => Err(failure.summarized(rotations.below(failure.to_string()))),
+        (Ok(refreshes), Some(worst)) => Err(worst.summarized(rotations.below(refreshes.text()))),
         (Ok(refreshes), None) => Ok(RenewReport { refreshes, rotations }),
     }
 }

@@ -3,7 +3,7 @@
 use super::moves::{self, ShareHow};
 use crate::{
     commands::schedules::{Schedule, rotation::RotationStatus},
-    failure::Failure,
+    error::Failure,
     io::output::{Render, joined},
     ordering::{
         Fate, Handed, OrderOut, carry_out, checks::warn_of_few_liars, drafter, hand_on_orders,

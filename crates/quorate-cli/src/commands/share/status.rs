@@ -7,7 +7,7 @@ use crate::{
         schedules::{coverage::Coverage, rotation::RotationStatus, rule::RefreshRule},
     },
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, joined, table},
     render::{
         self,

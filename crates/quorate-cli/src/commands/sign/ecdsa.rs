@@ -2,7 +2,7 @@
 
 use super::{Sign, SignFormat, Signer, encoding::digest, read_failure, warn_of_suspects, write};
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination},
         jsonl::{self, Item, bytes_field},

@@ -4,7 +4,7 @@ use super::warn_of_suspects;
 use crate::{
     commands::data::crypt::{context, input},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::Report,
     time::{now, seconds},
 };

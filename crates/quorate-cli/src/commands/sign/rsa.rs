@@ -6,7 +6,7 @@ use super::{
     read_failure, write,
 };
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination},
         jsonl::{self, Item, bytes_field},

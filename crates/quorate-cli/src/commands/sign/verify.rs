@@ -9,7 +9,7 @@ use super::{
 use crate::{
     commands::data::crypt::input,
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::{
         destination::{Content, Destination},
         jsonl::{self, Item, LineResult},

@@ -14,7 +14,7 @@ use super::warn_of_suspects;
 use crate::{
     commands::data::crypt::{context, input},
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{Content, Destination, protect_input, replaced_file},
         output::{Output, Render, Report, joined},
@@ -324,6 +324,6 @@ impl Signer {
     fn write_bytes(mut self, bytes: &[u8]) -> Result<(), Failure> {
         warn_of_suspects(&self.client, &self.key);
         self.output.write_all(bytes).map_err(|e| Failure::io("output", &e))?;
-        self.output.keep()
+        Ok(self.output.keep()?)
     }
 }

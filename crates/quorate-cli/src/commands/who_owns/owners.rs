@@ -6,7 +6,7 @@ use crate::{
         backups,
         copies::{Exports, imported_line, is_imported},
     },
-    failure::Failure,
+    error::Failure,
     io::output::{Render, joined},
     render::{self, backups::Recovered, engine::FirstEngine},
 };

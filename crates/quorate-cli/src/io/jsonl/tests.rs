@@ -33,7 +33,10 @@ async fn results_and_faults_stand_in_their_lines() {
     let (out, ended, calls) = lines(input).await;
     assert_eq!((out.len(), calls), (8, 1));
     assert_eq!(out[0], json!({"id": 7, "back": "YQ=="}));
-    assert_eq!(out[1], json!({"id": {"x": 1}, "error": "empty", "exit_code": 5}));
+    assert_eq!(
+        out[1],
+        json!({"id": {"x": 1}, "error": "empty", "exit_code": 5, "code": "unverified"})
+    );
     assert_eq!(out[7], json!({"back": "Yg=="}));
     for (at, says) in
         [(2, "not base64"), (3, "\"text\": base64"), (4, "context"), (5, "object"), (6, "JSON")]

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, Report, table_of_width, terminal_width},
     timing,
 };

@@ -6,7 +6,7 @@ use super::{
     load::Measured,
 };
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, Report, table},
     lab::floor::{self, micros},
 };

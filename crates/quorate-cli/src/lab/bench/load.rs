@@ -1,7 +1,7 @@
 //! Generates load and records its latencies.
 
 use super::{Bench, operation::Operation};
-use crate::{failure::Failure, io::output::Progress, lab::floor::micros};
+use crate::{error::Failure, io::output::Progress, lab::floor::micros};
 use hdrhistogram::Histogram;
 use quorate_client::{Client, Error};
 use rand::RngExt;

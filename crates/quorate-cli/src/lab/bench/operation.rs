@@ -1,7 +1,7 @@
 //! The operations that need a quorum, with inputs that are prepared before the measurement.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     lab::{
         floor::{self, Floor, operations},
         signing,

@@ -2,7 +2,7 @@
 
 use super::Stage;
 use crate::{
-    failure::Failure,
+    error::Failure,
     lab::total_loss::{self, Restoration, StandIn},
 };
 use quorate_client::{Error, backup::NewGeneration};

@@ -1,6 +1,6 @@
 //! The demonstration's dishonest parties. The real node and coordinator contain none of this code.
 
-use crate::{failure::Failure, timing};
+use crate::{error::Failure, timing};
 use quorate_client::{
     CoordinatorTransport, Error, Home, Key,
     transport::{BoxFuture, Question, Records, Replies, Transport},

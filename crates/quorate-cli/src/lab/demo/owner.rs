@@ -1,7 +1,7 @@
 //! The last scene of the demonstration: a key needs its owner, and every provider's disk is seized.
 
 use super::{NODES, Stage};
-use crate::{context::Context, failure::Failure, ordering::admin};
+use crate::{context::Context, error::Failure, ordering::admin};
 use quorate_client::admin::{NewKey, Threshold};
 use quorate_crypto::sharing::interpolate;
 use quorate_node::{

@@ -1,7 +1,7 @@
 //! The demonstration's output: short lines, a mark for each check, and progress in between.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, print_line},
 };
 use std::{fmt::Display, time::Instant};

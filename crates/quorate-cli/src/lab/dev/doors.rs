@@ -4,7 +4,7 @@ use super::{KEY, ensure_key};
 use crate::{
     commands::{self, key::access::GrantArgs},
     context::Context,
-    failure::Failure,
+    error::Failure,
     ordering::OrderOut,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};

@@ -1,6 +1,6 @@
 //! Copies nodes' homes into a scratch directory, and runs the copies apart from their cluster.
 
-use crate::{failure::Failure, io::partial::Scratch};
+use crate::{error::Failure, io::partial::Scratch};
 use quorate_client::{IdentityKey, NodesTransport};
 use quorate_node::{
     Config,

@@ -3,7 +3,7 @@
 use super::{DrillScope, demands, short_table, subset::Subset, trial::Trial};
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, Report, count},
     render,
 };

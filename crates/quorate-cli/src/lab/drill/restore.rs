@@ -14,7 +14,7 @@ use self::{real::Examination, report::Rehearsal, scratch::Shape, stores::StoreCo
 use crate::{
     commands::backup::verify,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, Report},
         partial::Scratch,

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    error::Failure,
     io::output::{Progress, Render, Report, count},
     render,
 };

@@ -2,7 +2,7 @@
 
 use super::acknowledged;
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::count,
 };
 use quorate_client::admin::{KeyAtRisk, RosterChangeError as Refusal};
@@ -17,7 +17,9 @@ impl From<Refusal> for Failure {
             Refusal::Unproven { cause, .. } => {
                 return Self { message, code: code::NO_QUORUM, ..Self::from(cause) };
             }
-            Refusal::LossUnknown(cause) => cause.exit_code(),
+            Refusal::LossUnknown(cause) => {
+                return Self::with_code(cause.exit_code(), message).diagnosed(cause.diagnostic());
+            }
             Refusal::BadChain(_) => code::VERIFICATION,
             Refusal::ShortKey(_) | Refusal::SealLost(_) | Refusal::LateOrdersUnknown(_) => {
                 code::NO_QUORUM

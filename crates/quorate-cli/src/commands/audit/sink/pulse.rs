@@ -1,7 +1,7 @@
 //! The signs of life of a watch, by which its silence becomes an alarm: heartbeats and metrics.
 
 use crate::{
-    failure::Failure,
+    error::Failure,
     time::{now, seconds},
 };
 use clap::Args;

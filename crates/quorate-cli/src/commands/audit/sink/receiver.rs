@@ -2,7 +2,7 @@
 
 use crate::{
     commands::audit::event::{self, Event, EventFormat},
-    failure::Failure,
+    error::Failure,
     io::text_file,
     timing::{DELIVERY_TIMEOUT, PROGRAM_POLL},
 };

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     commands::party::keygen,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, joined},
         prompt::confirmed,

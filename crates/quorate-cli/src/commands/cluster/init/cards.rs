@@ -1,6 +1,6 @@
 //! Reads the cards of a new cluster's parties from files and folders.
 
-use crate::{failure::Failure, io::text_file};
+use crate::{error::Failure, io::text_file};
 use quorate_types::{
     ClientCard, CodecError, CoordinatorCard, CoordinatorEntry, Format, NodeCard, NodeEntry,
     OperatorCard, OperatorEntry,

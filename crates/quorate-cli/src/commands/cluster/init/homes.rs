@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     commands::{cluster::newcomer, party::paper::Page},
-    failure::Failure,
+    error::Failure,
     io::{
         output::{Render, joined},
         text_file,

@@ -2,7 +2,7 @@
 
 use super::SHOWN;
 use crate::{
-    failure::{Failure, code},
+    error::{Failure, code},
     time::now,
 };
 use quorate_client::Operator;

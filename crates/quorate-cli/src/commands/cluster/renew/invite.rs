@@ -3,7 +3,7 @@
 use crate::{
     commands::relay::{self, Meeting, flush},
     context::{Context, require_operator},
-    failure::Failure,
+    error::Failure,
 };
 use quorate_board::sequel::is_code_of;
 use quorate_client::Operator;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     commands::review,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, Report, count},
     ordering::{
         advice, ordering,
@@ -195,17 +195,15 @@ async fn unerased(operator: &Operator, identities: &Identities) -> Option<NodeEn
 }
 
 impl Run {
-    /// The command ends with the highest exit code of all keys. A wait must not hide a failure.
     fn ends(&self) -> Option<Failure> {
-        let codes = self.failures.iter().map(|failure| failure.code);
-        let Some(code) = codes.max_by_key(|code| (*code != code::WAITING, *code)) else {
+        let Some(worst) = Failure::worst(&self.failures) else {
             let text = "the renewal stays open until all can follow; then run it again";
             return (!self.stuck.is_empty()).then(|| Failure::new(text));
         };
         let mut lines: Vec<_> = self.failures.iter().take(SHOWN).map(ToString::to_string).collect();
         let left = count(self.failures.len(), "key or mandate is", "keys or mandates are");
         lines.push(format!("{left} left; to continue, run: quorate cluster renew"));
-        Some(Failure::with_code(code, lines.join("\n")))
+        Some(worst.summarized(lines.join("\n")))
     }
 }
 

@@ -10,7 +10,7 @@ use crate::{
         cluster::roster::{PROPOSAL_DAYS, report::RosterReport},
         review,
     },
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Report, count},
     ordering::{
         admin,

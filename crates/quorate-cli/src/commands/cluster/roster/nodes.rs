@@ -3,7 +3,7 @@
 use super::{Losing, RosterOut, change, report::RosterReport};
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{destination::protect_input, text_file},
 };
 use clap::Args;

@@ -2,7 +2,7 @@
 
 use crate::{
     commands::schedules::Ending,
-    failure::Failure,
+    error::Failure,
     io::output::Render,
     ordering::{step::Taken, unexpected},
     render,

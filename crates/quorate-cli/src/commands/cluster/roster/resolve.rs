@@ -4,7 +4,7 @@ use super::{Changing, report::RosterReport};
 use crate::{
     commands::review::ask,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, count},
     ordering::{
         admin, caution, ordering,

@@ -1,7 +1,7 @@
 //! `quorate cluster seal`.
 
 use super::{Changing, change, report::RosterReport};
-use crate::{context::Context, failure::Failure};
+use crate::{context::Context, error::Failure};
 use clap::Args;
 use quorate_client::admin::internal::hash_prefix;
 

@@ -6,7 +6,7 @@ use crate::{
         access::{self, Groups},
         state::{self, State},
     },
-    failure::Failure,
+    error::Failure,
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_types::{

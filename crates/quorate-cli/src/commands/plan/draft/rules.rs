@@ -1,7 +1,7 @@
 //! The parts of a draft that are no orders: rules, mandates and the backup.
 
 use super::{Drafter, indices, is_same_time};
-use crate::failure::Failure;
+use crate::error::Failure;
 use quorate_board::{Notice, approvals, cooling, hybrid, owner, readers, refresh};
 use quorate_client::{
     admin::Threshold,

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::{
         destination::{is_terminal, protect_input, replaced_file},
         output::Output,

@@ -4,7 +4,7 @@ use super::records::{LastList, Place, Reason, Records, Revocation};
 use crate::{
     commands::sign::key,
     context::Context,
-    failure::Failure,
+    error::Failure,
     io::output::{Render, table},
     render,
     time::{now, seconds},

@@ -10,7 +10,7 @@
 //! They are in a store: a folder, or a database. A certificate has a record of its own under a
 //! random name, so issuing needs no lock. Revocations and lists take turns.
 
-use crate::{context::Context, failure::Failure, time::now};
+use crate::{context::Context, error::Failure, time::now};
 use clap::{
     Args, ValueEnum,
     builder::{PathBufValueParser, TypedValueParser},

@@ -4,7 +4,7 @@ use super::{
     read,
     records::{Place, Reason, Records, Revocation, serial_text},
 };
-use crate::{context::Context, failure::Failure, io::output::Report, render, time::now};
+use crate::{context::Context, error::Failure, io::output::Report, render, time::now};
 use clap::Args;
 use quorate_client::{
     Key,

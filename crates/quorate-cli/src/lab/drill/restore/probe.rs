@@ -1,6 +1,6 @@
 //! A use of a stand-in key before the loss, and the proof that the restored key is the same.
 
-use crate::{failure::Failure, lab::signing};
+use crate::{error::Failure, lab::signing};
 use quorate_client::{Client, EncryptionContext, Error, Key, Purpose, rsa::Oaep};
 
 /// A key as the client knew it before the loss, with the result of one use.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     commands::backup::describe,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Render, count},
     lab::drill::short_table,
 };
@@ -171,7 +171,7 @@ impl Render for Rehearsal<'_> {
         if let Err(failure) = &self.restored {
             // Its advice would be for the scratch cluster, and must not be tried on the real one.
             let text = format!("on the scratch cluster: {}", failure.message);
-            return Some(Failure::with_code(failure.code, text));
+            return Some(failure.summarized(text));
         }
         let findings = self.findings();
         (self.args.check && !findings.is_empty())

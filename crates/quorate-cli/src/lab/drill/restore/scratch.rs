@@ -5,7 +5,7 @@ use super::{DrillRestore, probe::Probe};
 use crate::{
     commands::key::create::create,
     context::Context,
-    failure::{Failure, code},
+    error::{Failure, code},
     io::output::{Progress, tell},
     lab::{
         local::LocalCluster,

@@ -1,7 +1,7 @@
 //! The copies of gateways' stores that belong to a backup: whether they are whole, and would open.
 
 use super::real::Examination;
-use crate::{failure::Failure, io::output::count};
+use crate::{error::Failure, io::output::count};
 use quorate_records::{Copied, Location, examine};
 use quorate_types::text::one_line;
 use serde_json::{Value, json};
