@@ -5,6 +5,7 @@
 mod codes;
 mod dialogue;
 pub(crate) mod reader;
+mod runbooks;
 
 use self::reader::Reader;
 use crate::{
@@ -12,10 +13,10 @@ use crate::{
     holders::assert_has,
 };
 
-const FOUND: &str = "2. Found";
-const START: &str = "3. Start";
-const MAKE_SAFE: &str = "4. Make it safe";
-const FIRST_KEY: &str = "5. The first key";
+const FOUND: &str = "2. Bootstrap the cluster";
+const START: &str = "3. Start the servers";
+const MAKE_SAFE: &str = "4. Enable backups, share refresh and the time lock";
+const FIRST_KEY: &str = "5. Create the first key";
 /// The sections of `docs/operate/deployment.md` that only these tests follow.
 pub(crate) const GUIDED_FOUNDING: [&str; 4] = [FOUND, START, MAKE_SAFE, FIRST_KEY];
 
@@ -39,7 +40,7 @@ fn pages_found_renew_and_recover_a_cluster() {
     reader.must("alice", &format!("printf '{MANDATE}' >>cluster.toml"));
     apply_until_empty(&reader);
 
-    reader.follow(sections(&page("operate/identity-rotation"), &["Renew a node"]));
+    reader.follow(sections(&page("operate/identity-rotation"), &["Rotate a node's identity"]));
     assert_decrypts(&reader);
     // The renewal has signed the mandate anew, which may still cool off.
     let plan = reader.must("alice", "quorate plan");
@@ -81,7 +82,11 @@ fn new_coordinator_relays_a_restore() {
         wipe(&mut reader, coordinator, "quorate-coordinator");
     }
     reader.must("coordinator-3", "apt install ./quorate-coordinator_*.deb");
-    reader.follow(sections(&page("recover/disaster-recovery"), &[RANSOMWARE]));
+    // A spare custodian joins when the leader has stopped collecting, and must not wait for a receipt.
+    let runbook = page("recover/disaster-recovery")
+        .replace("--custodian erin", "--custodian erin --custodian frank")
+        .replace("shop$ scp", "frank$ quorate join $INVITATION\nshop$ scp");
+    reader.follow(sections(&runbook, &[RANSOMWARE]));
     assert_decrypts(&reader);
     assert_has(&reader.must("bob", "quorate cluster status"), "coordinator-3");
 }
@@ -159,9 +164,13 @@ fn fetch_backup(reader: &Reader) {
     reader.must("alice", "quorate backup status --wait && quorate backup fetch backup");
 }
 
-/// Leaves a machine as its package's installation does.
 fn wipe(reader: &mut Reader, machine: &str, unit: &str) {
     reader.machines.stop(machine, unit).unwrap();
+    reinstall(reader, machine, unit);
+}
+
+/// Leaves a machine as its package's installation does.
+fn reinstall(reader: &Reader, machine: &str, unit: &str) {
     reader.must(machine, "rm -rf /var/lib/quorate-* /etc/quorate /usr/local/bin/*");
     reader.must(machine, &format!("apt install ./{unit}_*.deb"));
 }

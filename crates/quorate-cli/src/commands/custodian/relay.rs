@@ -7,10 +7,10 @@ use super::{
 };
 use crate::{
     commands::relay::{failed, flush},
-    failure::Failure,
+    error::Failure,
     io::output::{Render, Report, print_line},
 };
-use quorate_rpc::room::{Room, topic};
+use quorate_rpc::room::{Letters, Room, topic};
 use quorate_types::{
     Format, Jurisdiction, PartyName,
     invitation::{Invitation, code},
@@ -68,9 +68,17 @@ pub(crate) async fn deal(
     room.send_file(folder.path(), &name).map_err(failed)?;
     flush(room).await?;
     room.send(topic::DONE, []);
-    room.letter(invitation.host, &topic::received(invitation.guest.name()))
-        .await
-        .map_err(failed)?;
-    let text = format!("The operators have your dealing of {} key versions.", dealt.dealt.versions);
+    // The leader stops collecting once it has enough dealings, and then sends no further receipt.
+    let receipt = topic::received(invitation.guest.name());
+    let outcome = |letters: &Letters| {
+        let has = |topic: &str| letters.contains_key(&(invitation.host, topic.to_owned()));
+        (has(&receipt) || has(topic::END)).then(|| has(&receipt))
+    };
+    let is_wanted = |topic: &str| topic == receipt || topic == topic::END;
+    let text = if room.wait(&is_wanted, outcome).await.map_err(failed)? {
+        format!("The operators have your dealing of {} key versions.", dealt.dealt.versions)
+    } else {
+        "The operators have enough dealings, and collect no more.".to_owned()
+    };
     Ok(Report { text, ..dealt.report() })
 }
