@@ -1,4 +1,4 @@
-"""A move from a real OpenBao, as docs/guides/migration.md describes it, and what must never reach the old server."""
+"""A move from a real OpenBao (docs/guides/migration.md), and what must never reach the old server."""
 
 from __future__ import annotations
 
