@@ -1,4 +1,4 @@
-//! The commands of the manual's pages, and the founding with files of `docs/operate/deployment.md`. Each command
+//! The commands of the manual's pages, and the bootstrap of `docs/operate/offline-bootstrap.md`. Each command
 //! runs on the machine that its prompt names, and must show what the page shows.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
@@ -13,9 +13,8 @@ use std::fs;
 pub(crate) const NODES: [&str; 5] = ["node-1", "node-2", "node-3", "node-4", "node-5"];
 pub(crate) const INSTALL: &str = "1. Install";
 pub(crate) const USE: &str = "6. Encrypt and decrypt";
-const WITH_FILES: &str = "With files";
-/// The sections that a founding with files follows, in the order of reading.
-const ROUTE: [&str; 4] = [INSTALL, WITH_FILES, USE, "7. A node is lost"];
+const FAILURE: &str = "7. Test a node failure";
+const OFFLINE: &str = "operate/offline-bootstrap";
 /// Commands of ours that found the cluster with files, from the first key to the first look at it.
 const FOUNDING: usize = 15;
 
@@ -34,7 +33,10 @@ pub(crate) struct Step {
 fn page_founds_a_working_cluster() {
     let others = ["alice", "bob", "carol", "shop", "payroll", "files"];
     let Some(mut reader) = Reader::new(&others) else { return };
-    reader.follow(sections(&page("operate/deployment"), &ROUTE));
+    let guide = page("operate/deployment");
+    reader.follow(sections(&guide, &[INSTALL]));
+    reader.follow(console_steps(&page(OFFLINE)));
+    reader.follow(sections(&guide, &[USE, FAILURE]));
     let opened = reader.must("payroll", "scp shop:invoice.qrt . && quorate decrypt invoice.qrt");
     assert_has(&opened, "joined cluster example; its fingerprint, to compare with an operator");
     assert_has(&opened, "invoice 42: 1,200 EUR");
@@ -43,7 +45,7 @@ fn page_founds_a_working_cluster() {
 #[test]
 #[ignore = "ci"]
 fn founding_takes_fifteen_commands() {
-    let steps = sections(&page("operate/deployment"), &[WITH_FILES]);
+    let steps = console_steps(&page(OFFLINE));
     let founding = steps.iter().take_while(|step| !step.command.contains("key create"));
     let ours = founding.filter(|step| {
         ["quorate", "sudo -u quorate"].iter().any(|ours| step.command.starts_with(ours))
@@ -54,7 +56,7 @@ fn founding_takes_fifteen_commands() {
 #[test]
 fn some_test_follows_every_command() {
     let page = page("operate/deployment");
-    let followed = sections(&page, &[ROUTE, GUIDED_FOUNDING].concat());
+    let followed = sections(&page, &[&[INSTALL, USE, FAILURE][..], &GUIDED_FOUNDING].concat());
     assert_eq!(followed.len(), console_steps(&page).len());
 }
 
@@ -95,6 +97,11 @@ impl Step {
     /// Returns the exit code that the command's comment announces, or else 0.
     pub(crate) fn exit_code(&self) -> i32 {
         self.command.split_once("# exits with ").map_or(0, |(_, rest)| rest[..1].parse().unwrap())
+    }
+
+    /// Whether people repeat the command until it shows what the page shows.
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.command == "quorate cluster status" || self.command.ends_with("# after the wait")
     }
 
     pub(crate) fn prints_invitations(&self) -> bool {

@@ -12,8 +12,9 @@ use std::{
 
 /// The operator who invites.
 const HOST: &str = "alice";
-/// Commands that people repeat until they show what the page shows.
-const REPEATED: [&str; 2] = ["quorate cluster status", "quorate cluster renew"];
+/// The variables that stand for an ID, each with the words after which a command prints it.
+const IDS: [(&str, &str); 2] =
+    [("$ORDER", "quorate order approve "), ("$FREEZE", "quorate freeze lift ")];
 const REPETITION_PAUSE: Duration = Duration::from_millis(500);
 /// The provider and the country of each node, for the founding with files.
 const SITES: [(&str, &str); 5] = [
@@ -38,6 +39,8 @@ pub(crate) struct Reader {
     papers: BTreeMap<String, String>,
     /// The lines `NAME=KEY` that `keygen` has printed, in order.
     pub(crate) keys: Vec<String>,
+    /// The latest value of each of [`IDS`].
+    ids: BTreeMap<&'static str, String>,
     commands: usize,
     prompts: usize,
 }
@@ -55,6 +58,7 @@ impl Reader {
             shown: BTreeMap::new(),
             papers: BTreeMap::new(),
             keys: Vec::new(),
+            ids: BTreeMap::new(),
             commands: 0,
             prompts: 0,
         })
@@ -125,9 +129,9 @@ impl Reader {
             self.commands += 1;
             if let Some(arguments) = step.command.strip_prefix("systemctl ") {
                 self.systemctl(&machine, arguments);
-            } else if REPEATED.contains(&step.without_comment()) {
+            } else if step.is_repeated() {
                 self.wait_until(|reader| reader.running.is_empty());
-                let line = format!("{} </dev/null", step.without_comment());
+                let line = self.with_values(&machine, step.without_comment()) + " </dev/null";
                 self.repeat(&machine, &line, |code, text| {
                     code == 0 && step.missing(text).is_none()
                 });
@@ -172,7 +176,9 @@ impl Reader {
             ("$EDITOR", &|| Some("test -w".into())),
         ];
         let used = values.iter().filter(|(name, _)| command.contains(name));
-        used.fold(command.to_owned(), |line, (name, value)| line.replace(name, &value().unwrap()))
+        let line =
+            self.ids.iter().fold(command.to_owned(), |line, (name, id)| line.replace(name, id));
+        used.fold(line, |line, (name, value)| line.replace(name, &value().unwrap()))
     }
 
     fn systemctl(&mut self, machine: &str, arguments: &str) {
@@ -213,7 +219,13 @@ impl Reader {
         };
         let step = &self.running[machine].0;
         // The test's short cooling-off may be over already.
-        let ends_well = code == step.exit_code() || (step.exit_code(), code) == (WAITING, 0);
+        let has_waited = (step.exit_code(), code) == (WAITING, 0);
+        if has_waited
+            && self.steps.front().is_some_and(|next| next.command.contains("order resume"))
+        {
+            self.steps.pop_front();
+        }
+        let ends_well = code == step.exit_code() || has_waited;
         let missing = step.missing(&text);
         assert!(
             ends_well && missing.is_none(),
@@ -224,6 +236,8 @@ impl Reader {
         if step.command.contains("keygen") {
             self.keys.extend(text.lines().next().map(str::to_owned));
         }
+        let id = |(name, before)| Some((name, word(&text, before, "\n")?));
+        self.ids.extend(IDS.into_iter().filter_map(id));
         self.running.remove(machine);
     }
 

@@ -54,19 +54,20 @@ impl Route {
     }
 }
 
+/// Returns both pages as one, in which the second's title is a section.
 pub(super) fn page() -> String {
-    deployment::page("recover/disaster-recovery")
+    ["recover/disaster-recovery", "recover/offline-recovery"].map(deployment::page).join("#")
 }
 
 pub(super) fn line(step: &Step) -> String {
     format!("{}: {}", step.machine, step.command)
 }
 
-const GUIDE: &str = "Bring keys back";
+const GUIDE: &str = "Disaster recovery";
 const DISKS: &str = "Offers from old disks";
 const CLEAN: &str = "Offers from clean machines";
-const COMMON: &str = "The common steps";
-const AFTERWARDS: &str = "Afterwards";
+const COMMON: &str = "Recover the keys";
+const AFTERWARDS: &str = "After a recovery";
 
 const BOB: &str = "bob: ";
 const CUSTODIAN: &str = "carol: ";
