@@ -37,7 +37,7 @@ need() {
 
 tools() {
     need cc:build-essential python3:python3 xz:xz-utils nft:nftables ip:iproute2 openssl:openssl ssh-keygen:openssh-client \
-        swtpm:swtpm tpm2_unseal:tpm2-tools systemd-analyze:systemd || return
+        swtpm:swtpm tpm2_unseal:tpm2-tools systemd-analyze:systemd node:nodejs || return
     command -v micromamba >/dev/null || { echo "install micromamba: the gateways' clients come from conda-forge"; return 1; }
     cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt || return
     cargo clippy --version >/dev/null 2>&1 || rustup component add clippy || return

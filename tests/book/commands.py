@@ -13,6 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs/reference/commands.md"
+BINARIES = Path(os.environ.get("QUORATE_BIN", ROOT / "target/debug")).resolve()
 PROGRAMS = ["quorate", "quorate-node", "quorate-coordinator"]
 HEAD = """\
 # Commands
@@ -20,7 +21,7 @@ HEAD = """\
 <!-- Generated: change the help in the source, and run `cargo build && python3 tests/book/commands.py`. -->
 
 This page is generated from `--help`, which also has examples. "(order)" marks a command that creates an
-[order](../operate/dual-control.md#give-an-order).
+[order](../operate/dual-control.md#propose-and-approve-an-order).
 The [gateways](../gateways/README.md#configuration) have their options on their own pages.
 """
 
@@ -51,10 +52,9 @@ class Command:
 
 
 def read_help(words: list[str]) -> str:
-    folder = Path(os.environ.get("QUORATE_BIN", ROOT / "target/debug")).resolve()
     # The help shows the values of variables, and follows COLUMNS.
     ran = subprocess.run(  # noqa: S603 - our own programs
-        [folder / words[0], *words[1:], "--help"],
+        [BINARIES / words[0], *words[1:], "--help"],
         env={},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
