@@ -125,31 +125,31 @@ mod examples {
     pub(super) const JOIN: &str = "Examples:
   quorate-node join $INVITATION --archive /var/lib/quorate-archive";
     pub(super) const INIT: &str = r"Examples:
-  quorate-node init --home /var/lib/quorate --name node-1 --endpoint node-1.example.org:7400 \
+  quorate-node init --home /var/lib/quorate-node --name node-1 --endpoint node-1.example.org:7400 \
     --provider Nordlys --home-jurisdiction NO --location DE --public-out node-1.card";
     pub(super) const ENROL: &str = "Examples:
-  quorate-node enrol --home /var/lib/quorate --roster roster.json --fingerprint $FINGERPRINT";
+  quorate-node enrol --home /var/lib/quorate-node --roster roster.json --fingerprint $FINGERPRINT";
     pub(super) const RUN: &str = "Examples:
-  quorate-node run --home /var/lib/quorate
-  quorate-node run --home /var/lib/quorate --roster /etc/quorate/roster.json";
+  quorate-node run --home /var/lib/quorate-node
+  quorate-node run --home /var/lib/quorate-node --roster /etc/quorate/roster.json";
     pub(super) const HEALTHCHECK: &str = "Examples:
-  quorate-node healthcheck --home /var/lib/quorate";
+  quorate-node healthcheck --home /var/lib/quorate-node";
     pub(super) const STATUS: &str = "Examples:
-  quorate-node status --home /var/lib/quorate";
+  quorate-node status --home /var/lib/quorate-node";
     pub(super) const CHECK_KEK: &str = "Examples:
-  quorate-node check-kek --home /var/lib/quorate --kek-command /etc/quorate/kek.new";
+  quorate-node check-kek --home /var/lib/quorate-node --kek-command /etc/quorate/kek.new";
     pub(super) const FREEZE: &str = "Examples:
-  quorate-node freeze --home /var/lib/quorate --reason stolen-operator-keys
-  quorate-node freeze --home /var/lib/quorate --key payroll --hours 12 --reason audit";
+  quorate-node freeze --home /var/lib/quorate-node --reason stolen-operator-keys
+  quorate-node freeze --home /var/lib/quorate-node --key payroll --hours 12 --reason audit";
     pub(super) const THAW: &str = "Examples:
-  quorate-node thaw --home /var/lib/quorate";
+  quorate-node thaw --home /var/lib/quorate-node";
     pub(super) const RELEASE: &str = "Examples:
-  quorate-node release --home /var/lib/quorate";
+  quorate-node release --home /var/lib/quorate-node";
     pub(super) const RENEW: &str = "Examples:
-  quorate-node renew --home /var/lib/quorate
-  quorate-node renew --home /var/lib/quorate --roster roster.json";
+  quorate-node renew --home /var/lib/quorate-node
+  quorate-node renew --home /var/lib/quorate-node --roster roster.json";
     pub(super) const ERASE_FORMER: &str = "Examples:
-  quorate-node erase-former --home /var/lib/quorate";
+  quorate-node erase-former --home /var/lib/quorate-node";
     pub(super) const RECOVERY: &str = "Examples:
   quorate-node recovery prepare --home new --from old --out node-3.qvol
   quorate-node recovery deal recovery --home new --from old";

@@ -36,15 +36,15 @@ pub(crate) enum Command {
 }
 
 const PREPARE: &str = r"Examples:
-  quorate-node recovery prepare --home /var/lib/quorate-new --from /var/lib/quorate --out node-3.qvol
+  quorate-node recovery prepare --home /var/lib/quorate-new --from /var/lib/quorate-node --out node-3.qvol
   quorate-node recovery prepare --from /mnt/snapshot --out snapshot.qvol
-  quorate-node recovery prepare --home /var/lib/quorate --index 3 --name node-3 \
+  quorate-node recovery prepare --home /var/lib/quorate-node --index 3 --name node-3 \
     --endpoint node-3.example.org:7400 --provider Nordlys --home-jurisdiction NO --location DE \
     --out node-3.qvol";
 
 const DEAL: &str = "Examples:
-  quorate-node recovery deal recovery --home /var/lib/quorate-new --from /var/lib/quorate
-  quorate-node recovery deal recovery --home /var/lib/quorate";
+  quorate-node recovery deal recovery --home /var/lib/quorate-new --from /var/lib/quorate-node
+  quorate-node recovery deal recovery --home /var/lib/quorate-node";
 
 #[derive(Args)]
 pub(crate) struct PrepareArgs {
