@@ -83,6 +83,10 @@ pub mod vetoed;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod widening;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub use self::{
     notice::{Kind, Notice, Section},
     posting::{Posting, PostingError, SignedPosting, VerifiedPosting},

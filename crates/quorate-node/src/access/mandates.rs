@@ -54,14 +54,6 @@ pub(crate) fn successors(
     Ok(open.filter_map(mandate::given).cloned().collect())
 }
 
-/// Narrows a mandate's terms to what its successor allows too. Holder and committees stay.
-pub(crate) fn narrow(mandate: &mut Mandate, next: &Mandate) {
-    mandate.suites.retain(|suite| next.suites.contains(suite));
-    mandate.quota = mandate.quota.min(next.quota);
-    mandate.grant_within.take_if(|group| next.grant_within.as_ref() != Some(&*group));
-    mandate.quick_deletion &= next.quick_deletion;
-}
-
 /// Returns whether the mandate in force for a prefix has the holder of an earlier one; false in doubt.
 pub(crate) fn has_same_holder(local: &Local, earlier: &Mandate) -> bool {
     let Ok(sheet) = local.sheet(Section::Mandates) else { return false };

@@ -233,7 +233,7 @@ fn check_holder(access: &Access, warrant: &Warrant, name: &KeyName) -> Result<Ma
             let text = format!("operators have taken the mandate for {prefix} from this client");
             return rule(Ruling::Barred, text);
         }
-        mandates::narrow(&mut terms, &next);
+        quorate_board::widening::narrow_mandate(&mut terms, &next);
     }
     Ok(terms)
 }

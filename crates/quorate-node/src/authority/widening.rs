@@ -17,13 +17,16 @@ use crate::{
     local::Local,
     records::{self, Read, values},
 };
-use quorate_board::cooling::Waits;
+use quorate_board::{
+    cooling::Waits,
+    widening::{is_weaker, loosens},
+};
 use quorate_ceremony::{Change, Request, Step};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::Store;
 use quorate_types::{
     Action, Committee, CreateKey, ExportStep, Grantee, Hash, KeyName, KeyVersion, Order, Revised,
-    SetAccess, SetKeyState, Terms, VerifiedOrder,
+    SetAccess, Terms, VerifiedOrder,
     authority::{Holds, meet::effect},
     order::MAX_VERSIONS,
 };
@@ -198,24 +201,6 @@ fn grants_more(store: &dyn Store, name: &KeyName, after: &Action) -> Read<bool> 
 
 fn allowed(store: &dyn Store, subject: &Revised) -> Read<Action> {
     Ok(values::read(store, subject)?.allowed(&initial(store, subject)?))
-}
-
-/// Enabling gives nobody a grant, and a deletion has a wait of its own, so neither counts.
-fn loosens(before: &SetKeyState, after: &SetKeyState) -> bool {
-    let (old, new) = (before.demands(), after.demands());
-    // An alias that is free can lead clients to another key.
-    before.aliases != after.aliases
-        || new.cosignatures < old.cosignatures
-        || (old.canaries && !new.canaries)
-        || (old.no_presignatures && !new.no_presignatures)
-        || (old.no_first_engine && !new.no_first_engine)
-}
-
-/// Identities do not count: the roster that replaced a node has waited, and its repair must not.
-fn is_weaker(before: &Committee, after: &Committee) -> bool {
-    after.threshold().get() < before.threshold().get()
-        || after.indices().any(|index| before.member(index).is_none())
-        || (before.seating().is_some() && after.seating().is_none())
 }
 
 fn version_widens(store: &dyn Store, order: &Order, create: &CreateKey) -> Read<bool> {
