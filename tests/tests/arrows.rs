@@ -34,6 +34,11 @@ const TABLE: &[Row] = &[
     },
     Row { crate_name: "quorate-board", may: &["quorate-types", "quorate-crypto"], never: IMPURE },
     Row {
+        crate_name: "quorate-control",
+        may: &["quorate-board", "quorate-recovery", "quorate-types", "quorate-crypto"],
+        never: IMPURE,
+    },
+    Row {
         crate_name: "quorate-ceremony",
         may: &["quorate-recovery", "quorate-types", "quorate-crypto"],
         never: IMPURE,
@@ -121,6 +126,7 @@ const TABLE: &[Row] = &[
     Row {
         crate_name: "quorate-client",
         may: &[
+            "quorate-control",
             "quorate-board",
             "quorate-recovery",
             "quorate-witness",

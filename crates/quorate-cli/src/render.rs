@@ -7,6 +7,7 @@ pub(crate) mod canaries;
 pub(crate) mod changes;
 pub(crate) mod cooling;
 pub(crate) mod destruction;
+pub(crate) mod diff;
 pub(crate) mod engine;
 mod freezes;
 pub(crate) mod history;

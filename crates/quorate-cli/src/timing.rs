@@ -122,6 +122,9 @@ pub(crate) const RENEWAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time after which a step of a renewal says what it does. With few keys and all nodes, none takes it.
 pub(crate) const RENEWAL_QUIET: Duration = Duration::from_secs(3);
 
+/// The wait for the before-and-after of listed orders. It outlasts that for one node that hangs.
+pub(crate) const CHANGES_LOOKUP: Duration = Duration::from_secs(6);
+
 /// The wait for a look-up beside a freeze or a veto, which goes on without it.
 pub(crate) const FREEZE_LOOKUP: Duration = Duration::from_secs(2);
 

@@ -55,7 +55,6 @@ pub use folder::{Expected, Folder};
 pub use inspection::{Damaged, GenerationContents, Inspection, ShortVersion};
 pub use proposal::Proposal;
 pub use review::Review;
-pub(crate) use review::withdraws;
 
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_recovery::{

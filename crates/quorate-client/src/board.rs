@@ -36,10 +36,13 @@ pub use quorate_board::cooling::Stage as CoolingStage;
 pub use quorate_board::freeze::Target as FreezeTarget;
 
 pub(crate) use mandates::giving_command;
+pub(crate) use mandates::highest as highest_mandate_revision;
+pub(crate) use mandates::mandates_in;
 pub use mandates::{MandateError, MandateStage, MandateStatus, Mandated, NewMandate};
 
 pub use approvals::ApprovalRule;
 pub(crate) use approvals::replacing_command;
+pub(crate) use approvals::rules as approval_rules_in;
 #[doc(hidden)]
 pub use approvals::{OwnUse, UseStage};
 #[doc(hidden)]

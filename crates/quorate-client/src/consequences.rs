@@ -1,20 +1,31 @@
 //! Tells signers who loses what by their papers, and when.
 //!
-//! `scene.rs` reads the part of the cluster's state that the papers touch. The other files are pure:
-//! each compares one kind of paper with that state.
+//! The rows of a prediction have every change. These sentences single out its losses, and add what a
+//! signer can do about them. The files below word one kind of decision each, and are pure.
 
 mod orders;
 mod rosters;
 mod rules;
-mod scene;
 #[cfg(test)]
 mod tests;
 
-use crate::{board::Papers, operator::Operator};
-use quorate_types::{Format, Millis, Order, Roster, text::one_line};
-use scene::Scene;
-use std::fmt;
+use crate::{
+    board::Papers,
+    observe::{Observation, Scope},
+    operator::{EarlierClients, ListedSchedule, Operator, ScheduleScope},
+    timing::CONSEQUENCE_LOOKUP,
+};
+use quorate_board::Notice;
+use quorate_control::{
+    decision::{Content, Decision, Step},
+    predict::predict_with,
+    snapshot::Part,
+};
+use quorate_types::{Action, Millis, Order, authority::proof::stated_effect, text::one_line};
+use std::{collections::BTreeSet, fmt};
 
+/// The most settings that are read to warn an author. Each costs a call to every node.
+const MAX_SETTINGS: usize = 32;
 /// The most names in one sentence.
 const MAX_NAMED: usize = 12;
 
@@ -66,44 +77,116 @@ impl Operator {
     /// Returns who loses what by these papers, and when. What cannot be read within some seconds
     /// becomes an entry with [`Onset::Unknown`]. A freeze, a veto and a new grant cost no call.
     pub async fn consequences(&self, papers: &Papers) -> Vec<Consequence> {
-        let mut scene = Scene::new(self);
-        // Papers that cannot be decoded take nothing from anybody, and their review objects to them.
-        let mut found = match papers {
-            Papers::Orders(signed) => {
-                let set = signed.iter().filter_map(|order| Order::from_bytes(&order.0.body).ok());
-                let set: Vec<Order> = set.collect();
-                Box::pin(scene.read_for_orders(self, &set)).await;
-                orders::losses(&scene, &set)
-            }
-            Papers::Plan(steps) => {
-                let (mut found, mut is_later) = (Vec::new(), false);
-                for step in steps {
-                    is_later |= step.awaits_effect;
-                    let own = Box::pin(self.consequences(&step.papers)).await;
-                    found.extend(own.into_iter().map(|loss| loss.in_step(is_later)));
-                }
-                found
-            }
-            Papers::Roster(chain) => {
-                let next = chain.0.last().and_then(|last| Roster::from_bytes(&last.0.body).ok());
-                let (cluster, Some(next)) = (self.cluster(), next) else { return Vec::new() };
-                Box::pin(scene.read_for_roster(self, &next)).await;
-                rosters::losses(&scene, cluster.roster(), &next)
-            }
-            Papers::Backup(proposal) => {
-                Box::pin(scene.read_for_backup(self)).await;
-                Vec::from_iter(rules::backup_loss(&scene, proposal.order()))
-            }
-            Papers::Posting(posting) => {
-                Box::pin(scene.read_for_notice(self, posting.notice())).await;
-                rules::losses(&scene, posting.notice())
-            }
-        };
-        if !scene.unread.is_empty() {
-            let what = "could not be read, so further losses are possible";
-            found.push(Consequence::new(names(&scene.unread), what, Onset::Unknown));
+        let cluster = self.cluster();
+        let steps = papers.steps(&cluster);
+        let mut scope =
+            Scope::for_decisions(decisions(&steps).filter(|d| may_take(d)), cluster.roster());
+        scope.settings = scope.settings.into_iter().take(MAX_SETTINGS).collect();
+        let mut effects = decisions(&steps).filter_map(Decision::order).map(stated_effect);
+        // The waits matter only to the loss by an order that also gives.
+        if !effects.any(|effect| effect.gives && effect.withdraws) {
+            scope.parts.remove(&Part::Rules);
         }
-        found
+        if decisions(&steps).all(|decision| matches!(decision.value, Content::Notice(_))) {
+            scope.parts.remove(&Part::Waiting);
+        }
+        let (seen, hearsay) =
+            tokio::join!(Box::pin(self.observe(&scope)), Box::pin(self.hearsay(&steps)));
+        losses(&seen, &hearsay, &steps)
+    }
+
+    /// Asks a coordinator for what only the warnings about these steps need.
+    pub(crate) async fn hearsay(&self, steps: &[Step]) -> Hearsay {
+        let (cluster, mut hearsay) = (self.cluster(), Hearsay::default());
+        let orders = decisions(steps).filter_map(Decision::order);
+        let placed: BTreeSet<_> = orders.filter_map(orders::placement).map(|t| t.name).collect();
+        // A drain, the one set that moves several keys, gives their schedules again by itself.
+        let mut scope =
+            placed.first().copied().filter(|_| placed.len() == 1).map(ScheduleScope::Key);
+        let (mut refreshes, nodes) = (false, &cluster.roster().nodes);
+        for decision in decisions(steps) {
+            match &decision.value {
+                Content::Roster(next)
+                    if nodes.iter().any(|n| next.node_by_identity(&n.identity).is_none()) =>
+                {
+                    scope = Some(ScheduleScope::All);
+                }
+                Content::Notice(Notice::OwnerRule(rule)) if !rule.is_end() => {
+                    scope = Some(ScheduleScope::All)
+                }
+                Content::Notice(Notice::RefreshRule(rule)) => refreshes |= rule.every > 0,
+                _ => {}
+            }
+        }
+        if refreshes {
+            hearsay.earlier_clients = Box::pin(self.earlier_clients()).await;
+        }
+        if let Some(scope) = scope {
+            match tokio::time::timeout(CONSEQUENCE_LOOKUP, Box::pin(self.schedules(scope))).await {
+                Ok(Ok(listed)) => hearsay.schedules = listed,
+                _ => hearsay.lacks_schedules = true,
+            }
+        }
+        hearsay
+    }
+}
+
+/// A coordinator's word, which is good enough for a warning and spares a reading of all keys.
+#[derive(Default)]
+pub(crate) struct Hearsay {
+    schedules: Vec<ListedSchedule>,
+    lacks_schedules: bool,
+    /// The clients that a refresh rule may lock out.
+    earlier_clients: EarlierClients,
+}
+
+/// Words the losses by each decision, in the cluster that its submission will meet.
+pub(crate) fn losses(seen: &Observation, hearsay: &Hearsay, steps: &[Step]) -> Vec<Consequence> {
+    let mut found = Vec::new();
+    predict_with(&seen.snapshot, steps, |before, decision, stage| {
+        let own = match &decision.value {
+            Content::Order(order) => orders::losses(before, order, before.wait(decision) > 0),
+            Content::Notice(notice) => rules::losses(before, hearsay, notice),
+            Content::Backup(order) => Vec::from_iter(rules::backup_loss(before, order)),
+            Content::Roster(next) => rosters::losses(seen, &hearsay.schedules, next),
+        };
+        found.extend(own.into_iter().map(|loss| loss.in_step(stage > 0)));
+    });
+    found.dedup();
+    let orders: Vec<&Order> = decisions(steps).filter_map(Decision::order).collect();
+    found.extend(orders::paused_schedule(&hearsay.schedules, &orders));
+    let mut unread = BTreeSet::from_iter(seen.snapshot.unread().map(|(part, _)| part.to_string()));
+    unread.extend(hearsay.lacks_schedules.then(|| "schedules".into()));
+    let taking = || decisions(steps).filter(|decision| may_take(decision));
+    let subjects = taking().filter_map(|decision| decision.order()?.action.revises());
+    let is_unread =
+        |subject: &_| seen.snapshot.keys.is_err() && !seen.snapshot.settings.contains_key(subject);
+    unread.extend(
+        subjects.filter(|(s, _)| is_unread(s)).map(|_| "the values that this replaces".into()),
+    );
+    if !unread.is_empty() && taking().next().is_some() {
+        let what = "could not be read, so further losses are possible";
+        found.push(Consequence::new(names(unread), what, Onset::Unknown));
+    }
+    found
+}
+
+fn decisions(steps: &[Step]) -> impl Iterator<Item = &Decision> {
+    steps.iter().flat_map(|step| &step.decisions)
+}
+
+/// Returns whether a decision's losses depend on the cluster.
+fn may_take(decision: &Decision) -> bool {
+    match &decision.value {
+        Content::Order(order) => match order.action {
+            // A new member or a dropped alias can be a loss too, which the order does not state.
+            Action::SetGroup(_) | Action::SetKeyState(_) => true,
+            _ => stated_effect(order).withdraws || orders::placement(order).is_some(),
+        },
+        Content::Notice(notice) => {
+            matches!(notice, Notice::Mandate(_) | Notice::EndMandate(_) | Notice::OwnerRule(_))
+        }
+        Content::Backup(_) | Content::Roster(_) => true,
     }
 }
 
@@ -113,7 +196,7 @@ impl Consequence {
     }
 
     /// Returns it for a step of a plan. One that awaits the effect of others takes nothing at once.
-    pub(crate) fn in_step(self, is_later: bool) -> Self {
+    fn in_step(self, is_later: bool) -> Self {
         match self.when {
             Onset::AtOnce | Onset::DespiteWait if is_later => {
                 Self { when: Onset::WithEffect, ..self }

@@ -45,9 +45,13 @@ mod key;
 mod network;
 #[doc(hidden)]
 pub mod news;
+#[doc(hidden)]
+pub mod observe;
 mod operation;
 pub mod operator;
 pub mod ordering;
+#[doc(hidden)]
+pub mod planning;
 pub mod recovery;
 #[doc(hidden)]
 pub mod renewal;

@@ -22,8 +22,6 @@ mod withdrawals;
 
 pub use arrivals::OrderCursor;
 pub(crate) use authority::EarlierReleases;
-#[doc(hidden)]
-pub use authority::Settled;
 pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
 pub use branches::Branch;
 pub use clients::{AccessOrders, ClientEntry, NEVER};

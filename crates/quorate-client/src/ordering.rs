@@ -47,6 +47,7 @@ pub use past::Past;
 use crate::{
     admin::{Admin, BatchProgress, Notice, RosterConsent},
     network::api::Progress,
+    observe::Observation,
     operator::Operator,
     transfer::import::OwnedKey,
 };
@@ -60,6 +61,7 @@ pub struct Ordering<'a> {
     consent: RosterConsent,
     imported: Option<&'a OwnedKey>,
     is_just_drafted: bool,
+    observed: Option<&'a Observation>,
     progress: &'a (dyn Fn(&Progress) + Sync),
     batch_progress: &'a (dyn Fn(BatchProgress) + Sync),
 }
@@ -74,6 +76,7 @@ impl<'a> Ordering<'a> {
             consent: RosterConsent::default(),
             imported: None,
             is_just_drafted: false,
+            observed: None,
             progress: &|_| {},
             batch_progress: &|_| {},
         }
@@ -108,6 +111,13 @@ impl<'a> Ordering<'a> {
     #[must_use]
     pub fn just_drafted(self) -> Self {
         Self { is_just_drafted: true, ..self }
+    }
+
+    /// Has reviews use an observation of the whole cluster. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observed(self, observation: &'a Observation) -> Self {
+        Self { observed: Some(observation), ..self }
     }
 
     /// Sets the receiver of the facts that an operator should learn although the call goes on.

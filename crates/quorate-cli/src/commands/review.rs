@@ -62,9 +62,8 @@ pub(crate) async fn lines(operator: Option<&Operator>, review: &Review) -> Vec<S
         (papers, _) if papers.are_moves() => {
             Summary::new(review).text().lines().map(str::to_owned).collect()
         }
-        (Papers::Plan(steps), _) if operator.is_some() => {
-            let read = Box::pin(super::plan::lines(operator.expect("checked above"), steps)).await;
-            read.unwrap_or_else(|why| vec![format!("what this plan changes is unknown: {why}")])
+        (Papers::Plan(_), _) if review.gaps.is_empty() => {
+            return [render::diff::lines(&review.rows), cautions(review)].concat();
         }
         (Papers::Orders(_), _) => review.orders.iter().flat_map(|o| order(o, review)).collect(),
         (Papers::Backup(proposal), _) => {
@@ -92,8 +91,14 @@ pub(crate) async fn lines(operator: Option<&Operator>, review: &Review) -> Vec<S
         Some(freeze) => format!("  LIFTS         {}", freeze.line()),
         None => format!("  no node that answers obeys freeze {} any more", hash.short()),
     }));
+    lines.extend(render::diff::fields(&rows(review)));
     lines.extend(cautions(review));
     lines
+}
+
+/// Returns the before-and-after of a review, and what it leaves out.
+pub(crate) fn rows(review: &Review) -> Vec<render::diff::Row> {
+    [&review.rows[..], &review.gaps].concat()
 }
 
 pub(crate) fn cautions(review: &Review) -> Vec<String> {

@@ -110,9 +110,9 @@ impl Act {
             }
             Self::Veto { order, reason } => {
                 // A veto only stops something, so a failed look-up must not prevent it.
-                let state = operator.cooling_off().await.unwrap_or_default();
-                let list = waiting::List::new(state, operator);
-                let content = list.state.order(&order).map(|waiting| list.content(waiting));
+                let list =
+                    Box::pin(waiting::List::read(operator, |own| own.order == order)).await.ok();
+                let content = list.and_then(|list| Some(list.content(list.state.order(&order)?)));
                 let content =
                     content.unwrap_or_else(|| vec!["no node shows this order now".into()]);
                 let lines =

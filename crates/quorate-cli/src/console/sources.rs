@@ -59,6 +59,8 @@ pub(super) struct Sources {
     home: PathBuf,
     /// The risks that the cluster's file accepts, each with its reason.
     accepted: BTreeMap<String, String>,
+    proposed: board::Changes,
+    announced: board::Changes,
     viewed: watch::Sender<()>,
     signed: watch::Sender<()>,
 }
@@ -89,6 +91,8 @@ impl Sources {
             doctor: Feed::new(),
             home,
             accepted,
+            proposed: board::Changes::default(),
+            announced: board::Changes::default(),
             viewed: watch::Sender::new(()),
             signed: watch::Sender::new(()),
         }
@@ -117,7 +121,7 @@ impl Sources {
             self.repeat(&self.identities, CONSOLE_SLOW, || self.fetch_identities()),
             self.repeat(&self.owner, CONSOLE_SLOW, || operator.client().owner_rule()),
             self.repeat(&self.freezes, CONSOLE_BRISK, || operator.freezes()),
-            self.repeat(&self.pending, CONSOLE_BRISK, || board::pending(operator)),
+            self.repeat(&self.pending, CONSOLE_BRISK, || board::pending(operator, &self.proposed)),
             self.follow_uses(),
             self.poll_as_operator(),
         );
@@ -129,7 +133,10 @@ impl Sources {
         }
         tokio::join!(
             self.repeat(&self.orders, CONSOLE_BRISK, || Orders::fetch(&self.operator)),
-            self.repeat(&self.waiting, CONSOLE_BRISK, || board::waiting(&self.operator)),
+            self.repeat(&self.waiting, CONSOLE_BRISK, || board::waiting(
+                &self.operator,
+                &self.announced
+            )),
             self.repeat(&self.moves, CONSOLE_BRISK, || moves::fetch(self)),
             self.repeat(&self.logs, CONSOLE_SLOW, || evidence::logs(&self.operator)),
             self.repeat(&self.doctor, CONSOLE_DOCTOR, || self.fetch_diagnosis()),
@@ -138,7 +145,8 @@ impl Sources {
 
     /// Never fails: the result itself says what is unchecked.
     async fn fetch_diagnosis(&self) -> Result<Value, Error> {
-        Ok(Box::pin(doctor::diagnose(&self.operator, &self.home, &self.accepted)).await.json())
+        let snapshot = Box::pin(self.operator.observe_everything()).await;
+        Ok(doctor::Diagnosis::new(&snapshot, &self.home, &self.accepted).json())
     }
 
     async fn fetch_nodes(&self) -> Result<Vec<NodeStatus>, Error> {

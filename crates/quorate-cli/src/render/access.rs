@@ -79,7 +79,7 @@ pub fn changes(before: &SetAccess, after: &SetAccess, now: Millis) -> Vec<String
     lines
 }
 
-/// Compares an order with the key's current grants, or says why those are unknown.
+/// Names the grants that cover new versions, or says why an order has no before-and-after.
 pub(crate) fn against(
     before: &Result<SetAccess, String>,
     order: &Order,
@@ -104,7 +104,7 @@ pub(crate) fn against(
              carried out, `quorate order show {short}` says what it changed"
         )];
     }
-    changes(before, after, now())
+    Vec::new()
 }
 
 fn grant_to(access: &SetAccess, to: &Grantee) -> Option<KeyGrant> {

@@ -135,15 +135,8 @@ fn unmatched(coverage: &Coverage, keys: &[ListedKey]) -> Vec<String> {
 
 /// Returns whether an order ends the dealing of some key to the custodians of an earlier one.
 pub(crate) fn withdraws(before: &BackupOrder, after: &BackupOrder) -> bool {
-    let is_kept = |old: &Pattern| match old {
-        Pattern::Key(name) => after.coverage.includes(name),
-        _ => after.coverage.patterns().iter().any(|new| match (old, new) {
-            (_, Pattern::All) => true,
-            (Pattern::Prefix(old), Pattern::Prefix(new)) => old.as_str().starts_with(new.as_str()),
-            _ => false,
-        }),
-    };
-    before.generation != after.generation || !before.coverage.patterns().iter().all(is_kept)
+    before.generation != after.generation
+        || !quorate_control::diff::covers(&after.coverage, &before.coverage)
 }
 
 #[cfg(test)]

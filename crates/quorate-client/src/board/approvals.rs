@@ -115,7 +115,7 @@ pub(crate) fn replacing_command(rule: &Rule) -> String {
 }
 
 /// Returns the rules that a quorum has signed and some node enforces.
-fn rules(reading: &Reading) -> Vec<ApprovalRule> {
+pub(crate) fn rules(reading: &Reading) -> Vec<ApprovalRule> {
     let stated = reading.by.iter().map(|(node, listing)| {
         (*node, InForce::from_bytes(&listing.body.annex).unwrap_or_default().0)
     });

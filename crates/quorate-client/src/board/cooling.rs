@@ -16,6 +16,7 @@ use quorate_board::{
     Notice, Section, VerifiedPosting,
     call::Call,
     cooling::{Rule, Stage, announced_order, latest_vetoes},
+    mandate::InForce,
 };
 use quorate_crypto::PublicKey;
 use quorate_quorum::{
@@ -182,7 +183,7 @@ impl Operator {
     }
 
     /// Reads a section, and calls directly the nodes that the coordinators keep silent.
-    async fn read_beside(
+    pub(crate) async fn read_beside(
         &self,
         section: Section,
         patience: Option<Duration>,
@@ -219,7 +220,7 @@ impl Operator {
 }
 
 impl CoolingOff {
-    fn new(
+    pub(crate) fn new(
         cluster: &Cluster,
         rules: &Reading,
         waiting: &Reading,
@@ -230,7 +231,13 @@ impl CoolingOff {
         for (node, waits) in waits(rules) {
             waits.0.into_iter().for_each(|rule| enforced.entry(rule).or_default().push(node));
         }
-        let orders = all_courses(rules, waiting, others).into_iter().map(|(order, course)| {
+        let mut courses = all_courses(rules, waiting, others);
+        courses.retain(|_, course| {
+            let Some(posting) = &course.posting else { return true };
+            course.stages.retain(|node, _| !others.iter().any(|r| has_acted(posting, r, *node)));
+            !course.stages.is_empty()
+        });
+        let orders = courses.into_iter().map(|(order, course)| {
             let (stage, notice) =
                 (course.stage(), course.posting.as_deref().map(VerifiedPosting::notice));
             let (title, needs_operator) = findings::describe(notice);
@@ -290,4 +297,19 @@ impl CoolingOff {
             nodes,
         }
     }
+}
+
+/// Returns whether a mandate, or its copy for a later renewal, is in force at a node. A node that
+/// has joined later states a wait even then, so that coordinators bring it its peers' word.
+fn has_acted(posting: &VerifiedPosting, section: &Reading, node: NodeIndex) -> bool {
+    let (Notice::Mandate(own), Some(listing)) = (posting.notice(), section.by.get(&node)) else {
+        return false;
+    };
+    let in_force = InForce::from_bytes(&listing.body.annex).unwrap_or_default().0;
+    in_force.iter().filter_map(|used| section.postings.get(&used.posting)).any(|current| {
+        matches!(current.notice(), Notice::Mandate(mandate)
+            if mandate.prefix == own.prefix
+                && mandate.revision == own.revision
+                && current.posting().issued_at >= posting.posting().issued_at)
+    })
 }

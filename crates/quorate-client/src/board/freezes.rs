@@ -2,7 +2,7 @@
 
 use super::Posted;
 use crate::{
-    admin::{Finding, Severity},
+    admin::Finding,
     error::{Error, Missing, NodeRef},
     operator::Operator,
 };
@@ -12,6 +12,7 @@ use quorate_board::{
     lasting::BY_RECOVERY,
     notice::Remark,
 };
+use quorate_control::{findings::orders, snapshot::health::ActiveFreeze};
 use quorate_crypto::PublicKey;
 use quorate_quorum::board::Reading;
 use quorate_rpc::FaultKind;
@@ -120,7 +121,7 @@ impl Operator {
 }
 
 impl FreezeList {
-    fn new(cluster: &Cluster, reading: &Reading, me: &PublicKey) -> Self {
+    pub(crate) fn new(cluster: &Cluster, reading: &Reading, me: &PublicKey) -> Self {
         let (mut posted, mut freezes) = (BTreeMap::new(), Vec::new());
         for (node, listing) in &reading.by {
             let (index, now) = (Freezes::new(&reading.sheet_of(*node)), listing.body.now);
@@ -178,8 +179,14 @@ impl FreezeList {
     /// out of the quorums. A freeze that some nodes lack has a second one.
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
-        let gaps = self.freezes.iter().filter_map(Frozen::gap);
-        self.freezes.iter().map(Frozen::finding).chain(gaps).collect()
+        Finding::list(orders::freezes(&self.facts()))
+    }
+
+    /// Returns the freezes as the rules read them. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn facts(&self) -> Vec<ActiveFreeze> {
+        self.freezes.iter().map(Frozen::facts).collect()
     }
 
     /// Returns the nodes to whose present identities dealings are halted. Not a stable interface.
@@ -208,40 +215,20 @@ impl Frozen {
     /// Returns the freeze as a finding, with the commands that keep or end it.
     #[must_use]
     pub fn finding(&self) -> Finding {
-        let (severity, mend) =
-            match (self.order.map(|order| order.to_string()[..16].to_owned()), self.until) {
-                (None, _) if self.is_by_recovery() => {
-                    (Severity::Warning, "each operator runs quorate recovery confirm DIR".into())
-                }
-                (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
-                (Some(id), None) => (Severity::Warning, self.ending(&id)),
-                (Some(id), Some(_)) => (
-                    Severity::Critical,
-                    format!("keep it with quorate order approve {id}, or quorate freeze lift {id}"),
-                ),
-            };
-        Finding::new(severity, "freezes", self.line(), mend)
+        Finding::new(orders::freeze(&self.facts()))
     }
 
-    /// Says how a confirmed freeze ends. Lifting a halt too early lets nodes deal to the thief.
-    fn ending(&self, id: &str) -> String {
-        let lift = format!("quorate freeze lift {id}");
-        match (&self.target, &self.suspect) {
-            (_, Some((_, name))) => {
-                format!(
-                    "keep it until {name} has a new identity and no renewal is open; then {lift}"
-                )
-            }
-            (Target::Dealings(_), None) => format!("once no renewal is open, {lift}"),
-            _ => lift,
+    fn facts(&self) -> ActiveFreeze {
+        ActiveFreeze {
+            order: self.order,
+            target: self.what.clone(),
+            by: self.by.clone(),
+            reason: self.reason.clone(),
+            until: self.until,
+            is_by_recovery: self.is_by_recovery,
+            halts_dealings: matches!(self.target, Target::Dealings(_)),
+            suspect: self.suspect.clone(),
+            lacking: self.lacking.clone(),
         }
-    }
-
-    fn gap(&self) -> Option<Finding> {
-        let nodes: Vec<String> = self.lacking.iter().map(NodeIndex::to_string).collect();
-        let text = format!("{} is frozen, but not at node {}", self.what, nodes.join(", "));
-        let mend = "run a coordinator, which spreads freezes and their ends; or give either again \
-                    with quorate freeze";
-        (!nodes.is_empty()).then(|| Finding::new(Severity::Critical, "freezes", text, mend.into()))
     }
 }

@@ -14,7 +14,7 @@ pub use holder::Mandated;
 use super::Posted;
 use crate::{
     admin::{
-        Admin, AdminError, Finding, Nodes, Severity, Threshold, Tolerance,
+        Admin, AdminError, Finding, Nodes, Threshold, Tolerance,
         internal::{hybrid_committee, receipts},
     },
     client::Client,
@@ -26,6 +26,7 @@ use quorate_board::{
     Held, Notice, Section, SignedPosting, VerifiedPosting,
     mandate::{self, EndMandate, InForce, Mandates},
 };
+use quorate_control::{findings::rules, snapshot::MandateState};
 use quorate_quorum::{board::Reading, reads::Read};
 use quorate_rpc::Fault;
 use quorate_types::{
@@ -143,33 +144,16 @@ impl MandateStatus {
     /// Returns what keeps the holder from making keys, or soon will, with its cure.
     #[must_use]
     pub fn finding(&self) -> Option<Finding> {
-        let (prefix, Self { used, quota, .. }) = (&self.prefix, self);
-        let again = giving_command(prefix, &self.holder, quota, "");
-        let (text, mend) = match self.stage {
-            MandateStage::Unsigned => (
-                "too few of its signers are operators still".into(),
-                format!("quorate mandate renew {prefix}"),
-            ),
-            MandateStage::Stranded => ("a node of its committees has left".into(), again),
-            MandateStage::Expired => {
-                ("it has expired".into(), format!("{again}; or quorate mandate end {prefix}"))
-            }
-            MandateStage::HolderRevoked => (
-                "its holder is revoked".into(),
-                format!(
-                    "{}; or quorate mandate end {prefix}",
-                    giving_command(prefix, "client NAME", quota, "")
-                ),
-            ),
-            MandateStage::InForce if u64::from(*used) * 10 >= u64::from(*quota) * 9 => (
-                format!("{used} of its {quota} keys are made"),
-                giving_command(prefix, &self.holder, "N", ""),
-            ),
-            _ => return None,
+        let Notice::Mandate(terms) = self.posting.notice() else { return None };
+        let state = match self.stage {
+            MandateStage::Proposed | MandateStage::Waiting => return None,
+            MandateStage::InForce => MandateState::InForce,
+            MandateStage::Unsigned => MandateState::Unsigned,
+            MandateStage::Stranded => MandateState::Stranded,
+            MandateStage::Expired => MandateState::Expired,
+            MandateStage::HolderRevoked => MandateState::HolderRevoked,
         };
-        let is_stuck = matches!(self.stage, MandateStage::Unsigned | MandateStage::Stranded);
-        let severity = if is_stuck { Severity::Warning } else { Severity::Notice };
-        Some(Finding::new(severity, "mandates", format!("mandate for {prefix}: {text}"), mend))
+        rules::mandate(terms, state, self.used).map(Finding::new)
     }
 }
 
@@ -192,17 +176,7 @@ impl Client {
     /// Fails unless most nodes answer. A cluster of an earlier release has none.
     pub async fn mandates(&self) -> Result<Vec<MandateStatus>, Error> {
         let reading = self.read_mandates().await?;
-        let (cluster, sheet) = (self.cluster(), reading.sheet());
-        let annexes = reading.by.values().filter_map(|l| InForce::from_bytes(&l.body.annex).ok());
-        let (annexes, ended): (Vec<_>, _) = (annexes.collect(), mandate::superseded(&sheet));
-        let live = sheet.0.iter().filter(|(hash, _)| !ended.contains(hash));
-        let mut listed: Vec<_> =
-            live.filter_map(|(_, held)| status(&cluster, held, &annexes)).collect();
-        listed.sort_by(|a, b| (&a.0.prefix, a.1).cmp(&(&b.0.prefix, b.1)));
-        let current: Vec<_> =
-            listed.iter().filter(|l| l.0.is_current).map(|l| (l.0.prefix.clone(), l.1)).collect();
-        listed.retain(|(own, at)| !current.iter().any(|(p, later)| *p == own.prefix && later > at));
-        Ok(listed.into_iter().map(|(status, _)| status).collect())
+        Ok(mandates_in(&self.cluster(), &reading))
     }
 
     /// Returns the mandates that so many nodes state to be in force, for a seal. If one is missing, the
@@ -253,6 +227,20 @@ impl Operator {
         }
         Ok(listed)
     }
+}
+
+/// Lists the mandates in a reading of their section.
+pub(crate) fn mandates_in(cluster: &Cluster, reading: &Reading) -> Vec<MandateStatus> {
+    let sheet = reading.sheet();
+    let annexes = reading.by.values().filter_map(|l| InForce::from_bytes(&l.body.annex).ok());
+    let (annexes, ended): (Vec<_>, _) = (annexes.collect(), mandate::superseded(&sheet));
+    let live = sheet.0.iter().filter(|(hash, _)| !ended.contains(hash));
+    let mut listed: Vec<_> = live.filter_map(|(_, held)| status(cluster, held, &annexes)).collect();
+    listed.sort_by(|a, b| (&a.0.prefix, a.1).cmp(&(&b.0.prefix, b.1)));
+    let current: Vec<_> =
+        listed.iter().filter(|l| l.0.is_current).map(|l| (l.0.prefix.clone(), l.1)).collect();
+    listed.retain(|(own, at)| !current.iter().any(|(p, later)| *p == own.prefix && later > at));
+    listed.into_iter().map(|(status, _)| status).collect()
 }
 
 /// Returns the status of a posting that gives a mandate, and its rank.
@@ -412,7 +400,7 @@ impl Admin<'_> {
 
 /// Returns the highest revision of a prefix that a quorum has signed. A proposal does not count, or
 /// one operator could use up all revisions.
-fn highest(reading: &Reading, prefix: &KeyName) -> Option<u64> {
+pub(crate) fn highest(reading: &Reading, prefix: &KeyName) -> Option<u64> {
     let sheet = reading.sheet();
     let signed =
         sheet.0.values().filter(|held| held.confirmed.is_some() || held.posting.has_quorum());

@@ -1,23 +1,30 @@
 //! The rule under which no key can be used without one of its owner's nodes (`docs/owner.md`).
 
 mod checks;
-mod findings;
 #[cfg(test)]
 mod tests;
 
 use super::{Posted, Reading};
-use crate::{client::Client, error::Error, operator::Operator, timing::OWNER_LOOKUP};
+use crate::{
+    admin::{Finding, internal::facts},
+    client::Client,
+    error::Error,
+    network::api::ListedKey,
+    operator::Operator,
+    timing::OWNER_LOOKUP,
+};
 use quorate_board::{
     Notice, Section, VerifiedPosting,
     cooling::Stage,
     owner::{self, Rule},
 };
+use quorate_control::{findings::rules, snapshot::health::Unenforced};
 use quorate_crypto::PublicKey;
-use quorate_quorum::cooling::stages;
+use quorate_quorum::{cooling::stages, holders::Obstacles};
 use quorate_recovery::last_recovery;
 use quorate_rpc::Fault;
 use quorate_types::{
-    Cluster, Hash, NodeIndex,
+    Cluster, Hash, NodeIndex, Roster,
     owner::{FEWEST_OWN, OwnNodes},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -34,6 +41,17 @@ pub struct OwnerRule {
     pub enforced_by: Vec<NodeIndex>,
     /// The nodes that answered, and do not.
     pub lacking: Vec<NodeIndex>,
+}
+
+impl OwnerRule {
+    /// Returns the findings about nodes without the rule, and about keys that outside nodes can use
+    /// alone. The keys are a coordinator's unverified list.
+    #[must_use]
+    pub fn findings(&self, roster: &Roster, keys: &[ListedKey]) -> Vec<Finding> {
+        let lacking = [Unenforced::Owner(self.lacking.clone())];
+        let keys = facts::keys(keys, &Obstacles::NONE);
+        Finding::list(rules::owner(&self.nodes, roster, &lacking, &keys))
+    }
 }
 
 impl Client {
@@ -78,7 +96,7 @@ impl Client {
     }
 
     /// Judges a reading of the rules by the pin, and moves the pin on.
-    pub(super) fn owner_rule_in(&self, reading: &Reading) -> Option<OwnerRule> {
+    pub(crate) fn owner_rule_in(&self, reading: &Reading) -> Option<OwnerRule> {
         let cluster = self.cluster();
         let (pinned, views) = (self.0.owner_pin.get(&cluster), views(reading));
         let posting = believed(&cluster, reading, &views, pinned.clone())?;

@@ -1,42 +1,34 @@
 //! The losses by orders about grants, groups, the states of keys, and clients.
 
-use super::{Consequence, Onset, Scene, names, rules};
+use super::{Consequence, Onset, names, rules};
+use crate::operator::ListedSchedule;
+use quorate_control::snapshot::Snapshot;
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Action, Disabled, Grantee, KeyGrant, KeyName, KeyVersion, Millis, Order, SetAccess, SetGroup,
     SetKeyState, Terms,
-    authority::{
-        meet::{effect, meet},
-        proof::stated_effect,
-    },
+    authority::{meet::meet, proof::stated_effect},
     schedule::is_same_place,
 };
 
-pub(super) fn losses(scene: &Scene, orders: &[Order]) -> Vec<Consequence> {
-    let (mut found, mut revoked, mut uncompared) = (Vec::new(), Vec::new(), false);
-    for order in orders {
-        if let Action::RevokeClient { client } = &order.action {
-            revoked.push(*client);
-            found.extend(revocation(scene, client));
-        }
-        let Some((subject, revision)) = order.action.revises() else { continue };
-        let mut values = scene.values.iter().filter_map(|value| Some((value, value.revises()?)));
-        match values.find(|(_, (known, _))| *known == subject) {
-            Some((before, (_, held))) if held < revision => {
-                found.extend(replacement(scene, before, &order.action));
-            }
-            // The order has acted already, or never will.
-            Some(_) => {}
-            None => uncompared |= stated_effect(order).withdraws,
-        }
+pub(super) fn losses(cluster: &Snapshot, order: &Order, waits: bool) -> Vec<Consequence> {
+    if let Action::RevokeClient { client } = &order.action {
+        let unmet = rules::without_approvers(cluster, |a| a.key == *client, Onset::AtOnce);
+        return [revocation(cluster, client), unmet].concat();
     }
-    found.extend(rules::without_approvers(scene, |a| revoked.contains(&a.key), Onset::AtOnce));
-    found.extend(paused_schedule(scene, orders));
-    if uncompared {
-        let what = "ends, also during a cooling-off and after a veto";
-        found.push(Consequence::new("all that this withdraws", what, Onset::AtOnce));
+    let Some((_, revision)) = order.action.revises() else { return Vec::new() };
+    match cluster.setting_of(&order.action).map(|setting| &setting.served) {
+        Some(before) if before.revises().is_some_and(|(_, held)| held < revision) => {
+            let when = if waits { Onset::DespiteWait } else { Onset::AtOnce };
+            replacement(cluster, before, &order.action, when)
+        }
+        None if stated_effect(order).withdraws => {
+            let what = "ends, also during a cooling-off and after a veto";
+            vec![Consequence::new("all that this withdraws", what, Onset::AtOnce)]
+        }
+        // The order has acted already, or never will.
+        _ => Vec::new(),
     }
-    found
 }
 
 /// Returns the terms of an order that says where the newest version of an existing key lives.
@@ -47,10 +39,13 @@ pub(super) fn placement(order: &Order) -> Option<Terms<'_>> {
 }
 
 /// Nodes hold a schedule of versions back where it would undo a move.
-fn paused_schedule(scene: &Scene, orders: &[Order]) -> Option<Consequence> {
-    let rotate = scene.schedules.iter().find_map(|listed| listed.order.as_ref()?.rotation())?;
+pub(super) fn paused_schedule(
+    schedules: &[ListedSchedule],
+    orders: &[&Order],
+) -> Option<Consequence> {
+    let rotate = schedules.iter().find_map(|listed| listed.order.as_ref()?.rotation())?;
     let is_renewed = orders.iter().any(|order| matches!(order.action, Action::RotateKey(_)));
-    let mut places = orders.iter().filter_map(placement);
+    let mut places = orders.iter().copied().filter_map(placement);
     let differs = places.any(|terms| !is_same_place(terms.committee, &rotate.create.committee));
     (differs && !is_renewed).then(|| {
         let who = format!("the schedule of versions of {}", rotate.name());
@@ -61,29 +56,24 @@ fn paused_schedule(scene: &Scene, orders: &[Order]) -> Option<Consequence> {
 }
 
 /// Compares a value with what nodes serve from the order's arrival on: its meet with the order.
-pub(super) fn replacement(scene: &Scene, before: &Action, after: &Action) -> Vec<Consequence> {
-    let when = if may_wait(scene, before, after) { Onset::DespiteWait } else { Onset::AtOnce };
+pub(super) fn replacement(
+    cluster: &Snapshot,
+    before: &Action,
+    after: &Action,
+    when: Onset,
+) -> Vec<Consequence> {
     match (before, &meet(before, after), after) {
         (Action::SetAccess(before), Action::SetAccess(both), Action::SetAccess(after)) => {
-            access([before, both, after], scene.now, when)
+            access([before, both, after], cluster.now, when)
         }
-        (Action::SetGroup(before), _, Action::SetGroup(after)) => group(scene, before, after, when),
+        (Action::SetGroup(before), _, Action::SetGroup(after)) => {
+            group(cluster, before, after, when)
+        }
         (Action::SetKeyState(before), Action::SetKeyState(both), Action::SetKeyState(after)) => {
             state([before, both, after])
         }
         _ => Vec::new(),
     }
-}
-
-fn may_wait(scene: &Scene, before: &Action, after: &Action) -> bool {
-    let gives = effect(before, after).gives;
-    let Action::SetGroup(group) = after else {
-        return gives && !scene.cooling.wait(after.key()).is_zero();
-    };
-    // A group waits for the times of its keys, and also if somebody leaves its approvals behind.
-    let group = Some(Grantee::Group(group.name.clone()));
-    let has_rule = scene.approval_rules.iter().any(|rule| rule.grantee == group);
-    (gives || has_rule) && !scene.cooling.rules.is_empty()
 }
 
 fn access([before, both, after]: [&SetAccess; 3], now: Millis, when: Onset) -> Vec<Consequence> {
@@ -168,17 +158,17 @@ fn conditions(old: &KeyGrant, new: &KeyGrant) -> Vec<String> {
     found
 }
 
-fn group(scene: &Scene, before: &SetGroup, after: &SetGroup, when: Onset) -> Vec<Consequence> {
+fn group(cluster: &Snapshot, before: &SetGroup, after: &SetGroup, when: Onset) -> Vec<Consequence> {
     let group = Grantee::Group(before.name.clone());
     let (leaving, joining) = (only_in(before, after), only_in(after, before));
     let mut found = Vec::new();
     if !leaving.is_empty() {
-        let held = scene.mandates().filter(|(_, mandate)| mandate.holder == group);
+        let held = rules::mandates(cluster).filter(|mandate| mandate.holder == group);
         let mut rights = vec![format!("the grants of {group}")];
-        rights.extend(held.map(|(_, mandate)| format!("its mandate for {}", mandate.prefix)));
+        rights.extend(held.map(|mandate| format!("its mandate for {}", mandate.prefix)));
         found.push(Consequence::new(names(&leaving), format!("will lose {}", names(rights)), when));
     }
-    for rule in scene.approval_rules.iter().filter(|rule| rule.grantee.as_ref() == Some(&group)) {
+    for rule in rules::approvals(cluster).filter(|rule| rule.grantee.as_ref() == Some(&group)) {
         let key = format!("key {}", rule.key);
         if !leaving.is_empty() {
             let what = format!(
@@ -238,17 +228,18 @@ fn state([before, both, after]: [&SetKeyState; 3]) -> Vec<Consequence> {
     found
 }
 
-fn revocation(scene: &Scene, client: &PublicKey) -> Vec<Consequence> {
-    let known = scene.clients.iter().find(|known| known.client == *client);
+fn revocation(cluster: &Snapshot, client: &PublicKey) -> Vec<Consequence> {
+    let known = cluster.client(client);
     let name = known.and_then(|known| known.name.as_ref());
     let who = name.map_or_else(|| format!("client {client}"), |name| format!("client {name}"));
     let mut found = vec![Consequence::new(&who, "loses every key, for good", Onset::AtOnce)];
-    for group in scene.groups.iter().filter(|g| g.issuers.iter().any(|i| i.key == *client)) {
+    let groups = cluster.groups.iter().flatten().filter_map(|name| cluster.group(name));
+    for group in groups.filter(|g| g.issuers.iter().any(|i| i.key == *client)) {
         let machines = format!("the machines that {who} has admitted as an issuer");
         let what = format!("lose the grants of group {}", group.name);
         found.push(Consequence::new(machines, what, Onset::AtOnce));
     }
-    for (_, mandate) in scene.mandates() {
+    for mandate in rules::mandates(cluster) {
         if matches!(&mandate.holder, Grantee::Client { client: holder, .. } if holder == client) {
             found.push(rules::mandate_end(mandate));
         }

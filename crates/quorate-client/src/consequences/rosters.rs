@@ -1,23 +1,36 @@
 //! The losses by a roster: all that rests on the operators and nodes that it removes.
+//!
+//! A roster can also change which signatures of an operator count, so these use the signed originals.
 
-use super::{Consequence, Onset, Scene, names, rules};
-use crate::board::giving_command;
+use super::{Consequence, Onset, decisions, names, rules};
+use crate::{
+    backup::BackupState,
+    board::{MandateStage, giving_command},
+    observe::Observation,
+    operator::ListedSchedule,
+};
 use quorate_board::{Notice, approvals::Approver, cooling::Announcement};
+use quorate_control::{decision::Content, snapshot::Proposal};
 use quorate_crypto::hash::Label;
 use quorate_types::{Format, Roster, schedule::retired};
 use std::collections::BTreeSet;
 
-pub(super) fn losses(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Consequence> {
+pub(super) fn losses(
+    seen: &Observation,
+    listed: &[ListedSchedule],
+    next: &Roster,
+) -> Vec<Consequence> {
+    let current = &seen.snapshot.roster;
     let leaves =
         |a: &Approver| a.is_operator && current.is_operator(&a.key) && !next.is_operator(&a.key);
-    let mut found = Vec::from_iter(backups(scene, next));
-    found.extend(mandates(scene, next));
-    found.extend(rules::without_approvers(scene, leaves, Onset::WithEffect));
-    found.extend(schedules(scene, current, next));
-    found.extend(own_successors(scene, current, next));
-    found.extend(lone_acts(scene, current, next));
-    found.extend(waiting_orders(scene, next));
-    found.extend(proposals(scene, next));
+    let mut found = Vec::from_iter(backups(seen, next));
+    found.extend(mandates(seen, next));
+    found.extend(rules::without_approvers(&seen.snapshot, leaves, Onset::WithEffect));
+    found.extend(schedules(listed, current, next));
+    found.extend(own_successors(seen, current, next));
+    found.extend(lone_acts(seen, current, next));
+    found.extend(waiting_orders(seen, next));
+    found.extend(proposals(seen, next));
     found
 }
 
@@ -25,15 +38,18 @@ fn loss(who: impl std::fmt::Display, what: impl Into<String>) -> Consequence {
     Consequence::new(who, what, Onset::WithEffect)
 }
 
-fn backups(scene: &Scene, next: &Roster) -> Option<Consequence> {
-    scene.backup.as_ref().filter(|order| !order.is_signed_under(next))?;
+fn backups(seen: &Observation, next: &Roster) -> Option<Consequence> {
+    let running = seen.arrangement.as_ref().filter(|backups| backups.state() == BackupState::On)?;
+    running.newest().filter(|order| !order.is_signed_under(next))?;
     let what = "pause, as too few signatures on their order stay valid, and nobody can create or \
                 rotate a key that they cover";
     Some(loss("backups", what).with_remedy("afterwards run: quorate backup cover"))
 }
 
-fn mandates(scene: &Scene, next: &Roster) -> Vec<Consequence> {
-    let stopped = scene.mandates().filter_map(|(posting, mandate)| {
+fn mandates(seen: &Observation, next: &Roster) -> Vec<Consequence> {
+    let in_force = seen.mandates.iter().flatten().filter(|m| m.stage == MandateStage::InForce);
+    let stopped = in_force.map(|status| &status.posting).filter_map(|posting| {
+        let Notice::Mandate(mandate) = posting.notice() else { return None };
         let (prefix, fingerprint) = (&mandate.prefix, &posting.posting().fingerprint);
         let signers = next.operator_signers(&posting.signed().0, Label::SIG_POSTING, fingerprint);
         let mut members = mandate.seats.iter().flat_map(|seat| seat.committee.members());
@@ -57,8 +73,8 @@ fn mandates(scene: &Scene, next: &Roster) -> Vec<Consequence> {
     stopped.collect()
 }
 
-fn schedules(scene: &Scene, current: &Roster, next: &Roster) -> Option<Consequence> {
-    let stopped = scene.schedules.iter().filter(|listed| {
+fn schedules(listed: &[ListedSchedule], current: &Roster, next: &Roster) -> Option<Consequence> {
+    let stopped = listed.iter().filter(|listed| {
         let runs = |roster| listed.order.iter().any(|o| retired(o.order(), roster).is_empty());
         runs(current) && !runs(next)
     });
@@ -68,8 +84,8 @@ fn schedules(scene: &Scene, current: &Roster, next: &Roster) -> Option<Consequen
 }
 
 /// Names the new identities that the owner's rule will count as own nodes, without a new posting.
-fn own_successors(scene: &Scene, current: &Roster, next: &Roster) -> Option<Consequence> {
-    let known = &scene.cooling.owner.as_ref()?.nodes;
+fn own_successors(seen: &Observation, current: &Roster, next: &Roster) -> Option<Consequence> {
+    let known = seen.snapshot.rules.as_ref().ok()?.owner.as_ref()?;
     let mut own = known.clone();
     own.follow(current, next);
     let new =
@@ -81,13 +97,17 @@ fn own_successors(scene: &Scene, current: &Roster, next: &Roster) -> Option<Cons
 }
 
 /// Names the freezes and vetoes that end with the operators who uphold them.
-fn lone_acts(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Consequence> {
+fn lone_acts(seen: &Observation, current: &Roster, next: &Roster) -> Vec<Consequence> {
     let leaving = current.operators.iter().filter(|operator| !next.is_operator(&operator.key));
     let leaving: Vec<String> = leaving.map(|operator| operator.plain_name().to_string()).collect();
-    let unconfirmed = scene.freezes.iter().filter(|f| f.order.is_some() && f.until.is_some());
+    let unconfirmed = seen
+        .freezes
+        .iter()
+        .flat_map(|list| &list.freezes)
+        .filter(|f| f.order.is_some() && f.until.is_some());
     let freezes = unconfirmed.filter(|freeze| freeze.by.iter().all(|by| leaving.contains(by)));
     let freezes = freezes.map(|f| format!("the freeze of {} by {}", f.what, names(&f.by)));
-    let vetoes = scene.cooling.vetoes.iter();
+    let vetoes = seen.cooling.iter().flat_map(|cooling| &cooling.vetoes);
     let vetoes = vetoes.filter(|veto| veto.order.is_none() && !next.is_operator(&veto.operator));
     let vetoes = vetoes.map(|veto| format!("the veto of all orders by {}", veto.by));
     let ends = |who| loss(who, "ends").with_remedy("an operator who stays can repeat it");
@@ -95,9 +115,9 @@ fn lone_acts(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Consequence>
 }
 
 /// An order names its roster, and waits in vain under the next. Rules and mandates go on waiting.
-fn waiting_orders(scene: &Scene, next: &Roster) -> Option<Consequence> {
+fn waiting_orders(seen: &Observation, next: &Roster) -> Option<Consequence> {
     let own = next.to_bytes();
-    let open = scene.cooling.orders.iter().filter(|waiting| waiting.is_open());
+    let open = seen.cooling.as_ref()?.orders.iter().filter(|waiting| waiting.is_open());
     let at_risk = open.filter(|waiting| match waiting.posting.as_ref().map(|p| p.notice()) {
         Some(Notice::Announcement(Announcement::Rosters(chain))) => {
             chain.last().is_some_and(|last| last.0.body != own)
@@ -110,10 +130,16 @@ fn waiting_orders(scene: &Scene, next: &Roster) -> Option<Consequence> {
 }
 
 /// Nodes drop a former operator's proposals, so nothing later reminds anybody of a revocation.
-fn proposals(scene: &Scene, next: &Roster) -> Option<Consequence> {
-    let open = scene.proposals.iter().filter(|pending| scene.now <= pending.expires_at);
+fn proposals(seen: &Observation, next: &Roster) -> Option<Consequence> {
+    // A freeze acts already, and has a warning of its own.
+    let is_named = |proposal: &&Proposal| {
+        !decisions(&proposal.steps)
+            .any(|d| matches!(d.value, Content::Roster(_) | Content::Notice(Notice::Freeze(_))))
+    };
+    let open = seen.snapshot.proposals.iter().flatten().filter(is_named);
     let lost = open.filter(|pending| !pending.authors.iter().any(|key| next.is_operator(key)));
-    let lost: Vec<_> = lost.map(|pending| format!("order {}", pending.short_id())).collect();
+    let lost: Vec<_> =
+        lost.map(|pending| format!("order {:.16}", pending.id.to_string())).collect();
     let what = "will leave the inbox with the operator who proposed it";
     let remedy = "approve it first, or make it again: quorate order pending";
     (!lost.is_empty()).then(|| loss(names(lost), what).with_remedy(remedy))

@@ -1,16 +1,20 @@
 //! The losses by rules about approvals and refreshes, by mandates and by backup orders.
 
-use super::{Consequence, Onset, Scene, names};
-use crate::{backup::withdraws, board::replacing_command};
+use super::{Consequence, Hearsay, Onset, names};
+use crate::{board::replacing_command, operator::ListedSchedule};
 use quorate_board::{
     Notice,
     approvals::{Approver, Rule},
 };
+use quorate_control::{
+    diff::covers,
+    snapshot::{MandateState, Snapshot},
+};
 use quorate_recovery::BackupOrder;
 use quorate_types::{Action, Grantee, mandate::Mandate, owner::OwnNodes};
 
-pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
-    let mandates = scene.mandates().map(|(_, mandate)| mandate);
+pub(super) fn losses(cluster: &Snapshot, hearsay: &Hearsay, notice: &Notice) -> Vec<Consequence> {
+    let mandates = mandates(cluster);
     match notice {
         Notice::ApprovalRule(rule) if rule.needed > 0 => {
             let who = rule.grantee.as_ref().map_or("every client".into(), Grantee::to_string);
@@ -27,14 +31,18 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
         Notice::Mandate(new) => {
             let replaced =
                 mandates.filter(|m| m.prefix == new.prefix && m.revision <= new.revision);
-            replaced.flat_map(|old| mandate_change(old, new)).chain(escapes(scene, new)).collect()
+            replaced.flat_map(|old| mandate_change(old, new)).chain(escapes(cluster, new)).collect()
         }
-        Notice::OwnerRule(_) => scene.own_nodes.iter().flat_map(|own| shapes(scene, own)).collect(),
+        Notice::OwnerRule(rule) => rule
+            .nodes(&cluster.cluster)
+            .iter()
+            .flat_map(|own| shapes(cluster, &hearsay.schedules, own))
+            .collect(),
         Notice::RefreshRule(rule) if rule.every > 0 => {
             let who = "every client, gateway and plugin of release 0.1.1 or earlier";
             let what = "can lose the use of each key that the rule refreshes or repairs, \
                         and immediately if its shares are already due or one is missing";
-            let remedy = format!("upgrade them first. {}", scene.earlier_clients);
+            let remedy = format!("upgrade them first. {}", hearsay.earlier_clients);
             vec![Consequence::new(who, what, Onset::WithEffect).with_remedy(remedy)]
         }
         // The others take nothing, or state their loss in full, as a freeze does.
@@ -43,19 +51,19 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
 }
 
 /// Names the mandates and schedules of versions whose committees the owner's rule forbids.
-fn shapes(scene: &Scene, own: &OwnNodes) -> Vec<Consequence> {
+fn shapes(cluster: &Snapshot, schedules: &[ListedSchedule], own: &OwnNodes) -> Vec<Consequence> {
     // Only honest nodes refuse a version that has no own member.
     let remedy = format!("end it, and give it again with --threshold {}", own.threshold());
     let loss = |who, what: String| {
         Consequence::new(who, what, Onset::WithEffect).with_remedy(remedy.as_str())
     };
-    let mandates = scene.mandates().map(|(_, mandate)| mandate);
+    let mandates = mandates(cluster);
     let mandates = mandates.filter(|m| m.seats.iter().any(|s| own.check(&s.committee).is_err()));
     let mandates = mandates.map(|mandate| {
         let what = format!("has a mandate for {} whose committee nodes refuse", mandate.prefix);
         loss(mandate.holder.to_string(), what)
     });
-    let stopped = scene.schedules.iter().filter(|listed| {
+    let stopped = schedules.iter().filter(|listed| {
         listed.order.iter().any(|order| match &order.order().action {
             Action::RotateKey(rotate) => own.check(&rotate.create.committee).is_err(),
             _ => false,
@@ -74,16 +82,13 @@ pub(super) fn mandate_end(mandate: &Mandate) -> Consequence {
 }
 
 /// Names the rules about approvals that a new holder is not under when it takes their keys over.
-fn escapes(scene: &Scene, new: &Mandate) -> Vec<Consequence> {
-    if scene.mandates().any(|(_, old)| old.prefix == new.prefix && old.holder.matches(&new.holder))
-    {
+fn escapes(cluster: &Snapshot, new: &Mandate) -> Vec<Consequence> {
+    if mandates(cluster).any(|old| old.prefix == new.prefix && old.holder.matches(&new.holder)) {
         return Vec::new();
     }
     let covers = |rule: &Rule| rule.grantee.as_ref().is_none_or(|to| to.matches(&new.holder));
-    let rules = scene
-        .approval_rules
-        .iter()
-        .filter(|rule| rule.key.as_str().starts_with(new.prefix.as_str()));
+    let rules =
+        approvals(cluster).filter(|rule| rule.key.as_str().starts_with(new.prefix.as_str()));
     let escaped = rules
         .clone()
         .filter(|rule| !rules.clone().any(|other| other.key == rule.key && covers(other)));
@@ -117,17 +122,17 @@ fn mandate_change(old: &Mandate, new: &Mandate) -> Vec<Consequence> {
 
 /// Names the rules that too few approvers can meet once some have left.
 pub(super) fn without_approvers(
-    scene: &Scene,
+    cluster: &Snapshot,
     leaves: impl Fn(&Approver) -> bool,
     when: Onset,
 ) -> Vec<Consequence> {
     let stays = |approver: &&Approver| {
         !leaves(approver)
-            && (!approver.is_operator || scene.operators.contains(&approver.key))
-            && !scene.clients.iter().any(|known| known.revoked && known.client == approver.key)
+            && (!approver.is_operator || cluster.roster.is_operator(&approver.key))
+            && !cluster.is_revoked(&approver.key)
     };
     let mut found = Vec::new();
-    for rule in scene.approval_rules.iter().filter(|rule| rule.approvers.iter().any(&leaves)) {
+    for rule in approvals(cluster).filter(|rule| rule.approvers.iter().any(&leaves)) {
         let (who, requester) = match &rule.grantee {
             None => ("every client".into(), None),
             Some(to @ Grantee::Group(_)) => (to.to_string(), None),
@@ -145,14 +150,29 @@ pub(super) fn without_approvers(
     found
 }
 
-pub(super) fn backup_loss(scene: &Scene, after: &BackupOrder) -> Option<Consequence> {
-    let before = scene.backup.as_ref()?.backup()?;
+pub(super) fn backup_loss(cluster: &Snapshot, after: &BackupOrder) -> Option<Consequence> {
+    let before = cluster
+        .backup
+        .iter()
+        .flatten()
+        .find(|b| b.pause.is_none() && b.order.generation.is_some())?;
     let what = "get no further backups, so a total loss would take their new versions";
     if after.generation.is_none() {
         return Some(Consequence::new("all keys", what, Onset::AtOnce));
     }
     // Other custodians are no loss, so only the coverage is compared.
-    let covering = BackupOrder { coverage: after.coverage.clone(), ..before.clone() };
     let who = format!("the keys outside {}", names(after.coverage.patterns()));
-    withdraws(before, &covering).then(|| Consequence::new(who, what, Onset::WithEffect))
+    (!covers(&after.coverage, &before.order.coverage))
+        .then(|| Consequence::new(who, what, Onset::WithEffect))
+}
+
+/// Returns the mandates under which their holders can act.
+pub(super) fn mandates(cluster: &Snapshot) -> impl Iterator<Item = &Mandate> {
+    let held = cluster.mandates.iter().flat_map(|all| all.values());
+    held.filter(|held| cluster.mandate_state(held) == MandateState::InForce)
+        .map(|held| &held.mandate)
+}
+
+pub(super) fn approvals(cluster: &Snapshot) -> impl Iterator<Item = &Rule> + Clone {
+    cluster.approvals.iter().flatten().map(|rule| &rule.value)
 }

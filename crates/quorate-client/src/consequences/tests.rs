@@ -1,12 +1,15 @@
 use super::{orders::replacement, rules::without_approvers, *};
-use crate::board::CoolingRule;
 use quorate_board::approvals::{Approver, Rule};
+use quorate_control::{
+    decision::{Decided, Stamp},
+    snapshot::Snapshot,
+};
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_types::{
-    Action, Grantee, GroupMember, KeyGrant, Operation, Required, RequiredClaim, SetAccess,
-    SetGroup, SetKeyState, authority::meet::effect,
+    Action, Cluster, CoordinatorEntry, Format, Grantee, GroupMember, Hash, KeyGrant, NodeEntry,
+    NodeIndex, Operation, OperatorEntry, Required, RequiredClaim, Roster, SetAccess, SetGroup,
+    SetKeyState, Signed, SignedRoster, authority::meet::effect,
 };
-use std::time::Duration;
 
 fn public(n: u8) -> PublicKey {
     IdentityKey::from_seed(&[n; 32]).public()
@@ -16,25 +19,41 @@ fn web() -> Grantee {
     Grantee::Group("web".parse().unwrap())
 }
 
-/// A cluster with a cooling-off, in which group `web` needs one of two approvers for key `k`.
-fn scene() -> Scene {
-    let mut scene = Scene::default();
-    scene.cooling.rules.push(CoolingRule {
-        key: None,
-        wait: Duration::from_secs(9),
-        nodes: vec![],
-    });
-    scene.operators = vec![public(1), public(2)];
-    let approver = |n| Approver { key: public(n), name: "op".parse().unwrap(), is_operator: true };
+/// A cluster in which group `web` needs one of two approvers for key `k`.
+fn cluster() -> Snapshot {
+    let name = |kind: &str, n: u8| format!("{kind}-{n}").parse().unwrap();
+    let endpoint = |n: u8| format!("127.0.0.1:740{n}").parse().unwrap();
+    let node = |n: u8| NodeEntry {
+        index: NodeIndex::new(n.into()).unwrap(),
+        name: name("node", n),
+        endpoint: endpoint(n),
+        provider: "Alpenhost".parse().unwrap(),
+        location: "CH".parse().unwrap(),
+        home: "CH".parse().unwrap(),
+        identity: public(10 + n),
+    };
+    let roster = Roster {
+        cluster: name("cluster", 1),
+        version: 1,
+        previous: Hash::default(),
+        nonce: [7; 32],
+        written_at: Millis(1),
+        nodes: (1..=3).map(node).collect(),
+        coordinators: vec![CoordinatorEntry {
+            name: name("coordinator", 1),
+            endpoint: endpoint(0),
+            tls_key: public(20),
+        }],
+        operators: (1..=2).map(|n| OperatorEntry { name: name("op", n), key: public(n) }).collect(),
+        quorum: 2,
+    };
+    let rosters =
+        Cluster::from_genesis(&[SignedRoster(Signed::unsigned(roster.to_bytes()))]).unwrap();
+    let approver = |n| Approver { key: public(n), name: name("op", n), is_operator: true };
     let (key, approvers) = ("k".parse().unwrap(), vec![approver(1), approver(2)]);
-    scene.approval_rules.push(Rule {
-        key,
-        grantee: Some(web()),
-        needed: 1,
-        approvers,
-        replaces: vec![],
-    });
-    scene
+    let value = Rule { key, grantee: Some(web()), needed: 1, approvers, replaces: vec![] };
+    let approvals = Ok(vec![Decided { value, stamp: Stamp::default() }]);
+    Snapshot { approvals, ..Snapshot::unobserved(rosters.into(), Millis(0)) }
 }
 
 fn granting(edit: impl FnOnce(&mut KeyGrant)) -> Action {
@@ -67,10 +86,10 @@ fn losses_are_named_exactly_where_nodes_withdraw() {
     for operation in [Operation::Sign, Operation::SignDigest] {
         values.push(granting(|grant| grant.operations = vec![operation]));
     }
-    let scene = scene();
+    let cluster = cluster();
     for before in &values {
         for after in &values {
-            let found = replacement(&scene, before, after);
+            let found = replacement(&cluster, before, after, Onset::AtOnce);
             assert_eq!(!found.is_empty(), effect(before, after).withdraws, "{before:?} {after:?}");
         }
     }
@@ -79,11 +98,11 @@ fn losses_are_named_exactly_where_nodes_withdraw() {
 #[test]
 fn replacing_a_caller_warns_of_the_lockout() {
     let (before, after) = (accepting(&["ada\u{1b}[2K"]), accepting(&["bob"]));
-    let found = replacement(&scene(), &before, &after);
+    let found = replacement(&cluster(), &before, &after, Onset::DespiteWait);
     assert_eq!(onsets(&found), [("group web", Onset::DespiteWait); 2]);
     let text = found[0].to_string();
     assert!(text.contains("ada") && text.contains("--add-claim") && !text.contains('\u{1b}'));
-    let without_wait = replacement(&Scene::default(), &before, &after);
+    let without_wait = replacement(&cluster(), &before, &after, Onset::AtOnce);
     assert_eq!(onsets(&without_wait), [("group web", Onset::AtOnce)]);
 }
 
@@ -94,7 +113,7 @@ fn a_change_of_members_changes_approvals() {
         Action::SetGroup(SetGroup { members, ..SetGroup::initial("web".parse().unwrap()) })
     };
     assert_eq!(
-        onsets(&replacement(&scene(), &with(7, "old"), &with(8, "new"))),
+        onsets(&replacement(&cluster(), &with(7, "old"), &with(8, "new"), Onset::DespiteWait)),
         [
             ("client old", Onset::DespiteWait),
             ("key k", Onset::WithEffect),
@@ -108,17 +127,17 @@ fn a_deletion_stops_uses_before_its_date() {
     let before = SetKeyState::initial("k".parse().unwrap());
     let after = Action::SetKeyState(SetKeyState { deletion: Some(Millis(5)), ..before.clone() });
     assert_eq!(
-        onsets(&replacement(&scene(), &Action::SetKeyState(before), &after)),
+        onsets(&replacement(&cluster(), &Action::SetKeyState(before), &after, Onset::AtOnce)),
         [("every client", Onset::AtOnce), ("every client", Onset::At(Millis(5)))]
     );
 }
 
 #[test]
 fn the_last_approver_takes_the_key_along() {
-    let (mut scene, leaves) = (scene(), |approver: &Approver| approver.key == public(1));
-    assert_eq!(without_approvers(&scene, leaves, Onset::AtOnce), []);
-    scene.operators.pop();
-    let found = without_approvers(&scene, leaves, Onset::AtOnce);
+    let (mut cluster, leaves) = (cluster(), |approver: &Approver| approver.key == public(1));
+    assert_eq!(without_approvers(&cluster, leaves, Onset::AtOnce), []);
+    cluster.roster.operators.pop();
+    let found = without_approvers(&cluster, leaves, Onset::AtOnce);
     assert_eq!(onsets(&found), [("group web", Onset::AtOnce)]);
     assert!(found[0].to_string().ends_with("require-approval k --group web --approver NAME"));
 }

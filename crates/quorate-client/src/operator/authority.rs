@@ -2,16 +2,14 @@
 //! acknowledgements, and seals (`docs/protocol/orders.md`).
 
 mod current;
+mod holdings;
 mod proof;
 mod sealing;
-mod settled;
 
 pub use current::Current;
 pub use proof::{NodeStanding, Proof};
 pub(crate) use sealing::EarlierReleases;
 pub use sealing::{Difference, Disputed, SealDraft};
-#[doc(hidden)]
-pub use settled::Settled;
 
 use super::Operator;
 use crate::{

@@ -108,7 +108,6 @@ impl Ordering<'_> {
             };
         }
         review.warnings = self.order_warnings(&review.orders).await;
-        review.warnings.extend(self.expiry_warning(&review.papers).await);
     }
 
     async fn compare_order(&self, reviewed: &mut ReviewedOrder) {
@@ -126,10 +125,12 @@ impl Ordering<'_> {
         }
     }
 
-    /// Looks up [`ReviewedOrder::grants`] alone. Not a stable interface.
-    #[doc(hidden)]
-    pub async fn grants_before(&self, order: &Order) -> Option<Result<SetAccess, String>> {
-        let name = order.action.key().filter(|_| concerns_grants(order))?;
+    /// Looks up the grants that will cover new versions. Those that an order replaces are observed.
+    async fn grants_before(&self, order: &Order) -> Option<Result<SetAccess, String>> {
+        let name = order
+            .action
+            .key()
+            .filter(|_| concerns_grants(order) && order.action.revises().is_none())?;
         match self.operator.current(&Revised::Access(name.clone())).await.map(|c| c.value) {
             Ok(Action::SetAccess(grants)) => Some(Ok(grants)),
             Ok(_) => None,

@@ -1,17 +1,23 @@
 //! What a signer must know about papers, and the signature on exactly those.
 
-use super::{Ordering, OrderingError, Past, ReviewedOrder, baseline::NOT_ASKED};
+use super::{Ordering, OrderingError, Past, ReviewedOrder, baseline::NOT_ASKED, warnings};
 use crate::{
     admin::RosterDraft,
     backup::Backups,
     board::{Frozen, Papers},
-    consequences::Consequence,
+    consequences::{self, Consequence, Hearsay},
     disk::home::Home,
+    observe::{Observation, Scope, unsubmitted},
     timing::now,
+};
+use quorate_control::{
+    decision::Step,
+    predict::predict,
+    rows::{self, Row},
 };
 use quorate_crypto::hash::Label;
 use quorate_recovery::BackupOrder;
-use quorate_types::{Cluster, Hash, Millis, SignedOrder};
+use quorate_types::{Action, Cluster, Hash, Millis, SignedOrder};
 use std::sync::Arc;
 
 /// Papers beside the state that they would change. It is the same by file and by inbox.
@@ -24,6 +30,12 @@ pub struct Review {
     pub cluster: Arc<Cluster>,
     /// Who loses what, and when.
     pub consequences: Vec<Consequence>,
+    /// The before-and-after. Not a stable interface.
+    #[doc(hidden)]
+    pub rows: Vec<Row>,
+    /// What the rows leave out, because it could not be read. Not a stable interface.
+    #[doc(hidden)]
+    pub gaps: Vec<Row>,
     /// What may be a mistake, and what could not be checked.
     pub warnings: Vec<String>,
     /// For orders: each with what it replaces.
@@ -79,6 +91,8 @@ impl Review {
             roster: None,
             cluster,
             consequences: Vec::new(),
+            rows: Vec::new(),
+            gaps: Vec::new(),
             warnings: Vec::new(),
             orders,
             past: Err(NOT_ASKED.into()),
@@ -87,6 +101,24 @@ impl Review {
         };
         review.object_to_orders();
         review
+    }
+
+    /// Adds what the papers change in an observed cluster.
+    fn explain(&mut self, seen: &Observation, hearsay: &Hearsay, steps: &[Step]) {
+        let before = unsubmitted(&seen.snapshot, steps);
+        let prediction = predict(&before, steps);
+        (self.rows, self.gaps) = (rows::rows(&before, &prediction), rows::gaps(&before));
+        self.consequences = consequences::losses(seen, hearsay, steps);
+        self.warnings.extend(warnings::new_findings(&before, &prediction));
+        if let Ok(rules) = &before.rules {
+            self.warnings.extend(warnings::early_expiry(&self.papers, |key| rules.waits.of(key)));
+        }
+        for reviewed in &mut self.orders {
+            if let Action::SetAccess(access) = &reviewed.order.action {
+                let grants = seen.snapshot.access(&access.name).cloned();
+                reviewed.grants = Some(grants.ok_or("the current grants are unavailable".into()));
+            }
+        }
     }
 
     /// One order that nodes would refuse prevents the signatures on all of its set.
@@ -111,20 +143,29 @@ impl Ordering<'_> {
             Papers::Roster(_) => Ok(()),
             _ => self.admin.catch_up().await,
         };
+        let cluster = self.operator.cluster();
+        let (steps, scope) =
+            (papers.steps(&cluster), Scope::for_papers(std::slice::from_ref(&papers), &cluster));
+        let observe = async {
+            if self.observed.is_some() { None } else { Some(self.operator.observe(&scope).await) }
+        };
+        let read =
+            Box::pin(async { tokio::join!(observe, Box::pin(self.operator.hearsay(&steps))) });
+        let is_single = matches!(&papers, Papers::Orders(orders) if orders.len() == 1);
+        let compare = Box::pin(self.compare(papers));
+        // Side by side, so that a node that hangs does not delay a revocation twice. The readings of a
+        // set would together exceed the calls that a node admits.
+        let (mut review, (fresh, hearsay)) =
+            if is_single { tokio::join!(compare, read) } else { (compare.await, read.await) };
+        review.objection = caught_up.err().map(Into::into).or(review.objection);
+        fresh.as_ref().or(self.observed).inspect(|seen| review.explain(seen, &hearsay, &steps));
+        review
+    }
+
+    /// Finds the objections to papers, and what their own text needs.
+    pub(super) async fn compare(&self, papers: Papers) -> Review {
         let mut review = Review::new(papers, self.operator.cluster(), self.admin.now());
-        let mut consequences = None;
         match &review.papers {
-            // Side by side, so that a node that hangs does not delay a revocation twice. The readings
-            // of a set would together exceed the calls that a node admits.
-            Papers::Orders(orders) if orders.len() == 1 => {
-                let papers = review.papers.clone();
-                let ((), found) = tokio::join!(
-                    Box::pin(self.compare_orders(&mut review)),
-                    Box::pin(self.operator.consequences(&papers)),
-                );
-                consequences = Some(found);
-                review.object_to_orders();
-            }
             Papers::Orders(_) => {
                 Box::pin(self.compare_orders(&mut review)).await;
                 review.object_to_orders();
@@ -132,7 +173,6 @@ impl Ordering<'_> {
             Papers::Plan(steps) => {
                 let steps = steps.clone();
                 Box::pin(self.compare_plan(&steps, &mut review)).await;
-                consequences = Some(std::mem::take(&mut review.consequences));
             }
             Papers::Roster(chain) => {
                 match Box::pin(self.admin.review_roster(chain.clone(), self.consent)).await {
@@ -155,11 +195,6 @@ impl Ordering<'_> {
             let objection = Box::pin(self.operator.owner_objection(&review.papers)).await;
             review.objection = objection.map(OrderingError::Objection);
         }
-        review.objection = caught_up.err().map(Into::into).or(review.objection);
-        review.consequences = match consequences {
-            Some(found) => found,
-            None => Box::pin(self.operator.consequences(&review.papers)).await,
-        };
         review
     }
 

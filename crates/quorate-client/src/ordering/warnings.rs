@@ -2,7 +2,12 @@
 
 use super::{Ordering, ReviewedOrder};
 use crate::{admin::internal::Backups, board::Papers, timing::COOLING_LOOKUP};
-use quorate_types::{Action, KeyName, Millis, Order, Purpose, authority::proof::stated_effect};
+use quorate_control::{
+    findings::{added, codes},
+    predict::Prediction,
+    snapshot::Snapshot,
+};
+use quorate_types::{Action, KeyName, Millis, Purpose, authority::proof::stated_effect};
 use tokio::time::timeout;
 
 impl Ordering<'_> {
@@ -60,23 +65,51 @@ impl Ordering<'_> {
     /// is announced. Not a stable interface.
     #[doc(hidden)]
     pub async fn expiry_warning(&self, papers: &Papers) -> Option<String> {
-        let giving: Vec<Order> = papers.each_order().filter(|o| stated_effect(o).gives).collect();
-        if giving.is_empty() {
-            return None;
-        }
+        papers.each_order().find(|order| stated_effect(order).gives)?;
         let rules =
             timeout(COOLING_LOOKUP, Box::pin(self.operator.cooling_rules())).await.ok()?.ok()?;
-        giving.iter().find_map(|order| {
-            let wait = rules.wait(order.action.key()).as_secs().saturating_mul(1000);
-            (wait > 0 && order.issued_at.plus(wait) >= order.expires_at).then(|| {
-                format!(
-                    "if this order widens access, it expires before its cooling-off ends; make it \
-                     with --order-days {}",
-                    wait / Millis::DAY + 2
-                )
-            })
-        })
+        early_expiry(papers, |key| rules.wait(key).as_secs().saturating_mul(1000))
     }
+}
+
+pub(super) fn early_expiry(
+    papers: &Papers,
+    wait: impl Fn(Option<&KeyName>) -> u64,
+) -> Option<String> {
+    papers.each_order().filter(|order| stated_effect(order).gives).find_map(|order| {
+        let wait = wait(order.action.key());
+        (wait > 0 && order.issued_at.plus(wait) >= order.expires_at).then(|| {
+            format!(
+                "if this order widens access, it expires before its cooling-off ends; make it \
+                 with --order-days {}",
+                wait / Millis::DAY + 2
+            )
+        })
+    })
+}
+
+/// Applies the rules of `doctor` to a prediction: to its end, and to the time of its waits.
+pub(super) fn new_findings(now: &Snapshot, prediction: &Prediction) -> Vec<String> {
+    // The consequences have these, each with its onset.
+    let worded = [
+        &codes::MANDATE_UNSIGNED,
+        &codes::MANDATE_STRANDED,
+        &codes::MANDATE_HOLDER_REVOKED,
+        &codes::TOO_FEW_APPROVERS,
+        &codes::BACKUP_ORDER_UNSIGNED,
+        &codes::NO_BACKUP,
+    ];
+    // What waited before is no effect of these papers.
+    let mut anyway = now.clone();
+    anyway.pass_waits();
+    let (lasting, mut passing) =
+        (added(&anyway, &prediction.finally), added(now, &prediction.immediately));
+    passing.retain(|found| !lasting.contains(found));
+    let all = passing.iter().map(|found| ("during the cooling-off", found));
+    all.chain(lasting.iter().map(|found| ("afterwards", found)))
+        .filter(|(_, found)| !worded.iter().any(|code| found.is(code)))
+        .map(|(when, found)| format!("{when}, doctor will report: {}", found.text()))
+        .collect()
 }
 
 /// No key has a lower threshold.

@@ -2,7 +2,7 @@
 
 use super::submit::{self, standing};
 use crate::{
-    commands::{cluster::roster::Losing, review},
+    commands::{cluster::roster::Losing, plan, review},
     context::Context,
     error::{Failure, code},
     io::output::{Report, joined},
@@ -32,7 +32,7 @@ pub(crate) struct OrderApprove {
     /// For a roster: void the orders that leaving operators have signed since it was written
     #[arg(long)]
     pub(crate) void_late_orders: bool,
-    /// For a plan: sign only if its description matches this file's
+    /// For a plan: sign only if it leads to the state that this file asks for
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<std::path::PathBuf>,
 }
@@ -43,12 +43,14 @@ pub(crate) async fn approve(cx: &Context, args: &OrderApprove) -> Result<Report,
     }
     let operator = cx.operator()?;
     let pending = Inbox::new(&operator).find(&args.id).await?;
-    if let Some(file) = &args.file {
-        Box::pin(crate::commands::plan::compare(&operator, &pending, file)).await?;
-    }
+    let observation = match &args.file {
+        Some(file) => Some(Box::pin(plan::require_match(&operator, &pending, file)).await?),
+        None => None,
+    };
     let mut consent = args.losing.consent();
     consent.void_late_orders = args.void_late_orders;
     let ordering = ordering(&operator).consent(consent);
+    let ordering = observation.as_ref().map_or(ordering, |seen| ordering.observed(seen));
     let (review, mut lines) = read(ordering, &pending).await?;
     if !pending.is_signed() && pending.signers.contains(&operator.identity().public()) {
         lines.push(
@@ -68,15 +70,7 @@ pub(crate) async fn read(
     if let Some(lines) = review::brief::lines(pending, &review) {
         return Ok((review, lines));
     }
-    let mut lines = match review.papers() {
-        // Without the state, a signer would not read what a plan changes.
-        Papers::Plan(steps) => [
-            Box::pin(crate::commands::plan::lines(ordering.operator(), steps)).await?,
-            review::cautions(&review),
-        ]
-        .concat(),
-        _ => review::lines(Some(ordering.operator()), &review).await,
-    };
+    let mut lines = review::lines(Some(ordering.operator()), &review).await;
     lines.push(format!("PENDING ORDER {}", pending.short_id()));
     lines.extend(render::inbox::standing(pending, &review.cluster));
     // The last line names this command.

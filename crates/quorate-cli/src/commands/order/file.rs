@@ -95,7 +95,7 @@ async fn report(operator: Option<&Operator>, review: &Review) -> Report {
     let verdict = json!({
         "hash": papers.hashes(cluster).first().map(ToString::to_string), "says": lines,
         "signed_by": signers.iter().map(PartyName::as_str).collect::<Value>(), "needed": needed,
-        "objection": objection,
+        "objection": objection, "diff": render::diff::json(&review::rows(review)),
         "consequences": review.consequences.iter().map(ToString::to_string).collect::<Value>(),
     });
     Report::new(lines.join("\n"), joined([fields(review), verdict]))

@@ -1,19 +1,21 @@
 //! `quorate order list` and `quorate order show HASH`: the decisions of every kind.
 
+use super::waiting::MAX_EXPLAINED;
 use crate::{
     commands::review,
     context::Context,
     error::Failure,
     io::output::{Output, Render, tell},
-    render::history::Entry,
+    render::{diff, history::Entry},
     time::moment,
 };
 use clap::Args;
 use quorate_client::{
     Error, Operator,
+    board::Papers,
     ordering::{
         Ordering, Past,
-        feed::{Content, History, HistoryFilter, Kinds},
+        feed::{Content, Decision, Fate, History, HistoryFilter, Kinds},
     },
 };
 use quorate_types::{
@@ -155,7 +157,10 @@ pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
     if let Some(Content::Proposal(pending)) = found.decisions.last().map(|last| &last.content) {
         lines.extend(review::content(&pending.papers, &operator.cluster()));
     }
-    let json = match &entries[..] {
+    let open = Vec::from_iter(found.decisions.iter().filter_map(open_papers).take(MAX_EXPLAINED));
+    let rows = operator.explain(&open, None).await.concat();
+    lines.extend(diff::fields(&rows));
+    let mut json = match &entries[..] {
         [] => {
             let text = format!("no order {id} is known, and no file; see `quorate order list`");
             return Err(Failure::new(text));
@@ -163,7 +168,21 @@ pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
         [entry] => entry.json.clone(),
         set => json!({ "kind": "set", "orders": Vec::from_iter(set.iter().map(|e| &e.json)) }),
     };
+    if !rows.is_empty() {
+        json["diff"] = diff::json(&rows);
+    }
     Ok(Entry { lines, json, ..entries.remove(0) })
+}
+
+/// Returns the papers of a decision that can still take effect.
+fn open_papers(decision: &Decision) -> Option<Papers> {
+    match &decision.content {
+        Content::Proposal(pending) if !pending.stage.is_finished() => Some(pending.papers.clone()),
+        Content::Posting(held) if matches!(decision.fate, Fate::Proposed | Fate::Waiting) => {
+            Some(Papers::Posting(held.posting.clone()))
+        }
+        _ => None,
+    }
 }
 
 /// Takes an ID that a look-up refuses for a mistake in the command line.

@@ -82,6 +82,8 @@ async fn show(cx: &Context, id: &str) -> Result<Report, Failure> {
     let objection = review.objection().filter(|_| !pending.stage.is_finished());
     says.extend(objection.map(|reason| format!("  OBJECTION     {reason}")));
     let cluster = operator.cluster();
-    let json = joined([render::inbox::json(&pending, &cluster), json!({ "says": says })]);
+    let diff = render::diff::json(&review::rows(&review));
+    let json =
+        joined([render::inbox::json(&pending, &cluster), json!({ "says": says, "diff": diff })]);
     Ok(Report::new([says, render::inbox::lines(&pending, &cluster)].concat().join("\n"), json))
 }

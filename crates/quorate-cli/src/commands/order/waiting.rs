@@ -11,23 +11,22 @@ use crate::{
         step::{self, Step},
         strict,
     },
-    render,
+    render::{self, diff::Row},
     time::seconds,
-    timing::{FREEZE_LOOKUP, NAME_LOOKUP_TIMEOUT},
+    timing::{CHANGES_LOOKUP, FREEZE_LOOKUP},
 };
 use clap::{ArgGroup, Args};
 use futures_util::future::join_all;
-use quorate_board::{
-    Notice,
-    cooling::{Announcement, announced_order},
-};
+use quorate_board::{Notice, cooling::announced_order};
 use quorate_client::{
     Error, Operator,
     admin::RosterConsent,
     board::{CoolingOff, CoolingStage, Papers, Posted, Waiting},
+    observe::{Observation, Scope},
     ordering::feed::{DecisionKind, Fate},
 };
-use quorate_types::{Action, Cluster, Format, Hash, Order};
+use quorate_control::snapshot::Part;
+use quorate_types::{Action, Cluster, Hash, Order};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -73,12 +72,7 @@ pub(crate) struct OrderResume {
 pub(crate) async fn list(cx: &Context, args: &OrderWaiting) -> Result<List, Failure> {
     let operator = cx.operator()?;
     require_operator(&operator)?;
-    let mut state = operator.cooling_off().await?;
-    state.orders.retain(|order| args.all || order.is_open());
-    let mut list = List::new(state, &operator);
-    // The orders are shown in full without this, so a coordinator must not hold it up.
-    let _ = timeout(NAME_LOOKUP_TIMEOUT, list.compare_grants(&operator)).await;
-    Ok(list)
+    List::read(&operator, |order| args.all || order.is_open()).await.map_err(Into::into)
 }
 
 pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failure> {
@@ -108,8 +102,12 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
         let vetoes = some.iter().map(|order| operator.veto(Some(*order), reason(order), life));
         posts.extend(join_all(vetoes).await);
     }
-    let state = operator.cooling_off().await.unwrap_or_default();
+    let mut seen = operator.observe(&Scope::new([Part::Waiting])).await;
+    let state = seen.cooling.take().unwrap_or_default();
     let schedules = Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await;
+    let stopped = orders.iter().filter_map(|order| state.order(order));
+    let stopped = papers(stopped.filter(|waiting| waiting.stage == CoolingStage::Vetoed));
+    tell_effect(explain(&operator, stopped, Some(seen)).await);
     let are_listed = orders.iter().all(|order| state.order(order).is_some());
     let acting = if are_listed { Vec::new() } else { applied(&operator, id).await };
     let mut results = Vec::new();
@@ -125,6 +123,17 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
     results.extend(schedules);
     let worst = results.into_iter().min_by_key(|result| result.as_ref().ok().map(rank));
     Ok(worst.expect("a look-up that succeeds has found an order")?.report())
+}
+
+/// Tells what vetoes have stopped, and which losses they leave.
+fn tell_effect(stopped: BTreeMap<Hash, Vec<Row>>) {
+    let rows = stopped.into_values().flatten().filter(|row| row.outlasts_veto || row.wait > 0);
+    let (early, late): (Vec<_>, Vec<_>) = rows.partition(|row| row.outlasts_veto);
+    for (title, rows) in [("the veto stops:", late), ("it does not undo:", early)] {
+        if !rows.is_empty() {
+            eprintln!("{title}\n{}", render::diff::fields(&rows).join("\n"));
+        }
+    }
 }
 
 /// Sorts the worst outcome of several vetoes first.
@@ -253,6 +262,8 @@ const TOO_LATE: &str =
     "the veto is too late: nodes have applied the order; stop its use with quorate freeze";
 /// The most vetoes of a set that are posted concurrently.
 const VETOES_AT_ONCE: usize = 16;
+/// The most orders whose changes one command looks up. Each can cost a call to every node.
+pub(super) const MAX_EXPLAINED: usize = 100;
 const DAY: u32 = 86_400;
 /// The life of a veto of one order, in seconds. No order lives longer.
 pub(crate) const ORDER_VETO: u32 = 30 * DAY;
@@ -295,39 +306,67 @@ pub(crate) fn whole_hash(id: &str) -> Option<Hash> {
 pub(crate) struct List {
     pub(crate) state: CoolingOff,
     cluster: Arc<Cluster>,
-    /// Who gains and loses access, for each open order about grants.
-    changes: BTreeMap<Hash, Vec<String>>,
+    /// The before-and-after of each open order.
+    pub(crate) rows: BTreeMap<Hash, Vec<Row>>,
 }
 
 impl List {
     pub(crate) fn new(state: CoolingOff, operator: &Operator) -> Self {
-        Self { state, cluster: operator.cluster(), changes: BTreeMap::new() }
+        Self { state, cluster: operator.cluster(), rows: BTreeMap::new() }
     }
 
-    /// Compares the open orders about grants with today's, since each lists the unchanged ones too.
-    async fn compare_grants(&mut self, operator: &Operator) {
-        for waiting in self.state.orders.iter().filter(|waiting| waiting.is_open()) {
-            if let Some(Notice::Announcement(Announcement::Order(signed))) =
-                waiting.posting.as_ref().map(|posting| posting.notice())
-                && let Ok(order) = Order::from_bytes(&signed.0.body)
-                && let Some(before) = ordering(operator).grants_before(&order).await
-            {
-                let changes = render::access::against(&before, &order, &waiting.order);
-                self.changes.insert(waiting.order, changes);
-            }
-        }
+    /// Reads some of the announced orders, and what the open ones change.
+    pub(crate) async fn read(
+        operator: &Operator,
+        is_listed: impl Fn(&Waiting) -> bool,
+    ) -> Result<Self, Error> {
+        let mut seen = operator.observe(&Scope::new([Part::Waiting])).await;
+        // One node is enough to show an order, and the list names those that are silent.
+        let Some(mut state) = seen.cooling.take() else {
+            return seen.complete().map(|_| Self::new(CoolingOff::default(), operator));
+        };
+        state.orders.retain(is_listed);
+        let open = papers(state.orders.iter().filter(|order| order.is_open()));
+        Ok(Self { rows: explain(operator, open, Some(seen)).await, ..Self::new(state, operator) })
+    }
+
+    fn rows(&self, order: &Waiting) -> &[Row] {
+        self.rows.get(&order.order).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn content(&self, order: &Waiting) -> Vec<String> {
         let Some(posting) = &order.posting else { return Vec::new() };
-        match posting.notice() {
-            Notice::Announcement(announced) => {
-                let changes = self.changes.get(&order.order).cloned().unwrap_or_default();
-                [render::cooling::content(announced, &self.cluster), changes].concat()
-            }
+        let text = match posting.notice() {
+            Notice::Announcement(announced) => render::cooling::content(announced, &self.cluster),
             _ => render::postings::lines(posting, &self.cluster),
-        }
+        };
+        [text, render::diff::fields(self.rows(order))].concat()
     }
+}
+
+pub(crate) fn papers<'a>(orders: impl Iterator<Item = &'a Waiting>) -> Vec<(Hash, Papers)> {
+    orders
+        .filter_map(|order| Some((order.order, Papers::Posting(order.posting.clone()?))))
+        .collect()
+}
+
+/// Finds what papers change. Their text is shown without that, so a coordinator must not hold it up.
+pub(crate) async fn explain(
+    operator: &Operator,
+    all: Vec<(Hash, Papers)>,
+    seen: Option<Observation>,
+) -> BTreeMap<Hash, Vec<Row>> {
+    let (ids, mut papers): (Vec<Hash>, Vec<Papers>) = all.into_iter().unzip();
+    papers.truncate(MAX_EXPLAINED);
+    let explained = timeout(CHANGES_LOOKUP, Box::pin(operator.explain(&papers, seen))).await;
+    let mut rows = explained.unwrap_or_default().into_iter();
+    let unknown = |id: Hash| {
+        vec![Row::remark(
+            "UNKNOWN",
+            format!("see what it changes with quorate order show {}", id.short()),
+        )]
+    };
+    ids.into_iter().map(|id| (id, rows.next().unwrap_or_else(|| unknown(id)))).collect()
 }
 
 const fn word(stage: CoolingStage) -> &'static str {
@@ -381,6 +420,7 @@ impl Render for List {
             json!({
                 "order": order.order.to_string(), "title": order.title, "stage": word(order.stage),
                 "due_at": order.due_at.map(|at| at.0), "needs_operator": order.needs_operator,
+                "diff": render::diff::json(self.rows(order)),
                 "content": self.content(order), "nodes": nodes.collect::<Value>(),
             })
         });

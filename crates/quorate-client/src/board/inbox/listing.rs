@@ -2,18 +2,22 @@
 
 use super::Inbox;
 use crate::{
-    admin::{Admin, Finding, internal::outdated},
+    admin::{Admin, internal::outdated},
     backup::Backups,
-    board::{Papers, Pending, Stage},
+    board::{Papers, Pending, Reading, Stage},
     error::Error,
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use quorate_board::{Held, Notice, Section, Sheet, cooling, freeze::Freezes, inbox::Replies};
 use quorate_crypto::PublicKey;
+use quorate_quorum::cooling::stages;
 use quorate_types::{
-    Action, ChainId, Format, Hash, NodeIndex, Order, history::Topic, order::order_hash,
+    Action, ChainId, Cluster, Format, Hash, NodeIndex, Order, history::Topic, order::order_hash,
 };
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 /// The content of the inbox.
 #[derive(Clone, Debug, Default)]
@@ -32,10 +36,15 @@ impl Inbox<'_> {
     /// # Errors
     /// Fails if no node answers.
     pub async fn list(&self) -> Result<PendingOrders, Error> {
-        let PendingOrders { mut orders, silent } = self.read().await?;
+        Ok(self.check_all(self.read().await?).await)
+    }
+
+    /// Names the revoked clients in a list, and marks its stale orders.
+    pub(crate) async fn check_all(&self, listed: PendingOrders) -> PendingOrders {
+        let PendingOrders { mut orders, silent } = listed;
         self.name_revoked(&mut orders).await;
         let checks: Vec<_> = orders.into_iter().map(|pending| self.checked(pending)).collect();
-        Ok(PendingOrders { orders: stream::iter(checks).buffered(AT_ONCE).collect().await, silent })
+        PendingOrders { orders: stream::iter(checks).buffered(AT_ONCE).collect().await, silent }
     }
 
     /// Finds the one order whose ID begins with these digits, at least four.
@@ -61,22 +70,32 @@ impl Inbox<'_> {
         }
     }
 
-    /// Returns the findings about orders that somebody should look at. Not a stable interface.
-    #[doc(hidden)]
-    pub async fn findings(&self) -> Vec<Finding> {
-        // Other findings report an outage.
-        self.list().await.unwrap_or_default().findings(&self.operator.cluster())
-    }
-
     pub(crate) async fn read(&self) -> Result<PendingOrders, Error> {
         let client = self.operator.client();
         // A newer roster makes orders stale. The readings report an outage.
         let _ = client.refresh_roster().await;
         let is_operator = self.operator.reads_all();
         let sections = Section::ALL.into_iter().filter(|s| is_operator || *s == Section::Uses);
+        let readings = join_all(sections.map(|section| client.read_board(section, None))).await;
+        let readings = readings.into_iter().collect::<Result<Vec<_>, _>>()?;
+        Ok(self.read_from(&Vec::from_iter(&readings)).await)
+    }
+
+    /// Does [`Self::read`] with the sections at hand.
+    pub(crate) async fn read_from(&self, readings: &[&Reading]) -> PendingOrders {
+        let (PendingOrders { mut orders, silent }, all) = self.entries(readings);
+        self.check_submissions(&mut orders, &all).await;
+        note_vetoes(&mut orders, &all);
+        mark_vetoed(&mut orders, &all, readings, &self.operator.cluster());
+        tell_apart(&mut orders);
+        orders.sort_by_key(|pending| pending.proposed_at);
+        PendingOrders { orders, silent }
+    }
+
+    /// Returns the entries as the board alone shows them, and all its postings.
+    pub(crate) fn entries(&self, readings: &[&Reading]) -> (PendingOrders, Sheet) {
         let (mut all, mut silent) = (Sheet::default(), BTreeSet::new());
-        for reading in join_all(sections.map(|section| client.read_board(section, None))).await {
-            let reading = reading?;
+        for reading in readings {
             all.0.extend(reading.sheet().0);
             silent.extend(reading.silent.keys().filter(|_| !reading.is_unknown()));
         }
@@ -94,11 +113,7 @@ impl Inbox<'_> {
         };
         let mut orders: Vec<Pending> = open.filter_map(entry).map(|p| p.with_fate(&all)).collect();
         orders.extend(plans.into_iter().filter(|plan| now <= plan.expires_at));
-        self.check_submissions(&mut orders, &all).await;
-        note_vetoes(&mut orders, &all);
-        tell_apart(&mut orders);
-        orders.sort_by_key(|pending| pending.proposed_at);
-        Ok(PendingOrders { orders, silent: silent.into_iter().collect() })
+        (PendingOrders { orders, silent: silent.into_iter().collect() }, all)
     }
 
     /// Takes what cools off as submitted, and reopens orders that are reported as submitted though no
@@ -243,6 +258,25 @@ fn note_vetoes(orders: &mut [Pending], board: &Sheet) {
         for (_, veto) in vetoes.values().filter(|(_, veto)| veto.order == Some(id)) {
             pending.rejections.push((veto.by, format!("VETO: {}", veto.reason.as_str())));
         }
+    }
+}
+
+/// Marks the entries with a part that a veto names, or that most nodes have stopped. Only the stages
+/// show what a veto of everything has met.
+fn mark_vetoed(orders: &mut [Pending], board: &Sheet, readings: &[&Reading], cluster: &Cluster) {
+    let mut stopped = BTreeMap::<Hash, BTreeSet<NodeIndex>>::new();
+    for (node, stated) in readings.iter().flat_map(|reading| stages(reading)) {
+        let vetoed = stated.0.iter().filter(|(_, stage)| **stage == cooling::Stage::Vetoed);
+        for held in vetoed.filter_map(|(posting, _)| board.0.get(posting)) {
+            stopped.entry(cooling::subject(&held.posting)).or_default().insert(node);
+        }
+    }
+    stopped.retain(|_, nodes| 2 * nodes.len() > cluster.roster().nodes.len());
+    let named = cooling::latest_vetoes(board).into_values().filter_map(|(_, veto)| veto.order);
+    let vetoed: BTreeSet<Hash> = named.chain(stopped.into_keys()).collect();
+    for pending in orders.iter_mut().filter(|_| !vetoed.is_empty()) {
+        let mut parts = pending.papers.hashes(cluster).into_iter().chain([pending.id]);
+        pending.is_vetoed = parts.any(|part| vetoed.contains(&part));
     }
 }
 

@@ -5,13 +5,14 @@ use crate::{
     error::Error,
     timing::{VALUE_LIFETIME, now},
 };
+use quorate_control::{assemble::Views, snapshot::Setting};
 use quorate_crypto::PublicKey;
 use quorate_host::sync::lock;
 use quorate_types::{
-    Action, Hash, KeyName, Millis, NodeIndex, Order, PartyName, Revised, SetAccess, SetGroup,
-    SetKeyState, VerifiedOrder,
+    Action, Hash, KeyName, KeyVersion, Millis, NodeIndex, Order, PartyName, Revised, SetAccess,
+    SetGroup, VerifiedOrder,
     authority::{
-        About, Acknowledgement, Effect, Lineage, Link,
+        About, Acknowledgement, Effect, Lineage, Link, Value,
         belief::{is_by_newest_operators, stands_without_seal},
         lineage::{MAX_MERGED, Prefix, is_marked, prefix},
         meet::{effect, meet},
@@ -25,6 +26,7 @@ use quorate_types::{
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -48,6 +50,10 @@ pub struct Current {
     unproven: Option<Hash>,
     /// The time at which the nodes' reports arrived, if they are the source of the value.
     read_at: Option<Instant>,
+    /// The value at each node, if their reports are the source.
+    views: Option<Arc<Views>>,
+    /// The key's newest version, if the grants are still those of its creation.
+    pub(crate) granting_version: Option<KeyVersion>,
 }
 
 impl Current {
@@ -67,7 +73,15 @@ impl Current {
             threshold,
             unproven: None,
             read_at: None,
+            views: None,
+            granting_version: None,
         }
+    }
+
+    /// Returns the reports behind the value, for a snapshot.
+    pub(crate) fn into_views(self) -> Views {
+        let word = Views { initial: self.value, by: BTreeMap::new() };
+        self.views.map_or(word, Arc::unwrap_or_clone)
     }
 
     /// Returns the revision of the next order.
@@ -171,10 +185,14 @@ impl Operator {
             commonest.filter(|order| reports(&order.hash()) > reports(&Hash::default()));
         let base = vouched.max_by_key(|o| (rank(o), reports(&o.hash()))).or(commonest).cloned();
 
-        let mut value = match &base {
-            Some(base) => base.order().action.clone(),
-            None => initial?,
+        let (initial, granting_version) = match initial {
+            Ok((initial, version)) => (initial, version.filter(|_| base.is_none())),
+            Err(_) if base.is_some() => (Setting::blank(subject).initial, None),
+            Err(error) => return Err(error),
         };
+        let mut value = base.as_ref().map_or(&initial, |base| &base.order().action).clone();
+        let by = views(&answers.by, &believed, &held);
+        let views = (!by.is_empty()).then(|| Arc::new(Views { initial, by }));
         let floor = base.as_ref().map_or(0, revision);
         let (mut forks, mut dismissed, mut highest) = (Vec::new(), Vec::new(), floor);
         let named = answers.by.values().flat_map(|r| r.narrowing.iter().chain([&r.base]));
@@ -232,6 +250,8 @@ impl Operator {
             threshold,
             unproven: None,
             read_at,
+            views,
+            granting_version,
         })
     }
 
@@ -297,8 +317,6 @@ impl Operator {
         earlier: &VerifiedOrder,
         history: &mut Option<BTreeMap<Prefix, Link>>,
     ) -> Result<bool, Error> {
-        let link =
-            |order: &VerifiedOrder| Link { hash: order.hash(), order: order.order().clone() };
         let history = match history {
             Some(history) => history,
             None => {
@@ -311,16 +329,17 @@ impl Operator {
         Ok(descends(&link(later), &link(earlier), &lookup))
     }
 
-    async fn initial_value(&self, subject: &Revised) -> Result<Action, Error> {
-        Ok(match subject {
-            Revised::KeyState(name) => Action::SetKeyState(SetKeyState::initial(name.clone())),
-            Revised::Group(name) => Action::SetGroup(SetGroup::initial(name.clone())),
-            Revised::Access(name) => {
-                let key = self.client.0.newest_key(name, true).await?;
-                let issued_at = key.verified().order().order().issued_at;
-                Action::SetAccess(SetAccess::initial(key.ordered(), issued_at))
-            }
-        })
+    /// Returns the value before the first order, and the key version that it comes from.
+    async fn initial_value(
+        &self,
+        subject: &Revised,
+    ) -> Result<(Action, Option<KeyVersion>), Error> {
+        let Revised::Access(name) = subject else {
+            return Ok((Setting::blank(subject).initial, None));
+        };
+        let key = self.client.0.newest_key(name, true).await?;
+        let issued_at = key.verified().order().order().issued_at;
+        Ok((Action::SetAccess(SetAccess::initial(key.ordered(), issued_at)), Some(key.version())))
     }
 
     async fn unproven_value(&self, subject: &Revised) -> Result<Current, Error> {
@@ -348,8 +367,33 @@ impl Operator {
             threshold: 0,
             unproven: Some(if key.is_some() { heads.key } else { heads.policy }),
             read_at: None,
+            views: None,
+            granting_version: None,
         })
     }
+}
+
+/// Resolves each node's report. A node whose base is withheld, or not believed, counts as silent.
+fn views(
+    reports: &BTreeMap<NodeIndex, ValueReport>,
+    believed: &BTreeMap<Hash, VerifiedOrder>,
+    put_aside: &BTreeMap<Hash, VerifiedOrder>,
+) -> BTreeMap<NodeIndex, Value> {
+    let resolved = reports.iter().filter_map(|(node, report)| {
+        let base = if report.base == Hash::default() {
+            None
+        } else {
+            Some(link(believed.get(&report.base)?))
+        };
+        let narrowing =
+            report.narrowing.iter().filter_map(|hash| believed.get(hash).or(put_aside.get(hash)));
+        Some((*node, Value { base, narrowing: narrowing.map(link).collect() }))
+    });
+    resolved.collect()
+}
+
+fn link(order: &VerifiedOrder) -> Link {
+    Link { hash: order.hash(), order: order.order().clone() }
 }
 
 /// Returns whether an action cancels a deletion in favour of a later one. Once the first date has

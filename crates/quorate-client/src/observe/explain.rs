@@ -1,0 +1,49 @@
+//! The before-and-after of papers, for those who sign or veto them.
+
+use super::{Observation, Observer, Scope};
+use crate::{board::Papers, operator::Operator};
+use quorate_control::{
+    decision::Step,
+    predict::predict,
+    rows::{self, Row},
+    snapshot::{Part, Snapshot},
+};
+use quorate_types::Action;
+use std::{borrow::Cow, sync::Mutex};
+
+impl Operator {
+    /// Says what each of several papers changes, also if it waits already. The sections of the board
+    /// in an earlier observation are not read again. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn explain(&self, papers: &[Papers], earlier: Option<Observation>) -> Vec<Vec<Row>> {
+        let cluster = self.cluster();
+        let all: Vec<Vec<Step>> = papers.iter().map(|papers| papers.steps(&cluster)).collect();
+        let mut scope = Scope::for_papers(papers, &cluster);
+        for order in all.iter().flatten().flat_map(|step| &step.decisions).filter_map(|d| d.order())
+        {
+            if let Action::Reshare(to) = &order.action {
+                scope.keys.insert(to.name.clone(), to.newest);
+            }
+        }
+        // Only the warnings for a roster's signers need these.
+        scope.parts.retain(|part| ![Part::Proposals, Part::Freezes].contains(part));
+        let observer = Observer { operator: self, scope: &scope, failures: Mutex::default() };
+        let board = earlier.map(|earlier| earlier.board).unwrap_or_default();
+        let snapshot = Box::pin(observer.observe(board)).await.snapshot;
+        let explained = all.iter().map(|steps| {
+            let before = unsubmitted(&snapshot, steps);
+            [rows::rows(&before, &predict(&before, steps)), rows::gaps(&before)].concat()
+        });
+        explained.collect()
+    }
+}
+
+/// Returns the cluster without the early effects of a lone decision that may wait already.
+pub(crate) fn unsubmitted<'a>(snapshot: &'a Snapshot, steps: &[Step]) -> Cow<'a, Snapshot> {
+    match steps {
+        [step] if step.decisions.len() == 1 => {
+            Cow::Owned(snapshot.before_submission(&step.decisions[0].stamp.order))
+        }
+        _ => Cow::Borrowed(snapshot),
+    }
+}

@@ -1,0 +1,58 @@
+//! Asks the nodes what they hold, and how they are set up.
+
+use super::Operator;
+use crate::error::Error;
+use futures_util::future::try_join_all;
+use quorate_control::assemble::Inventory;
+use quorate_types::{
+    NodeIndex,
+    authority::query::{About, Acknowledgement, Committees, Setup},
+};
+use std::collections::BTreeMap;
+
+impl Operator {
+    /// Reads all pages of the signed inventory of each node that answers.
+    pub(crate) async fn holdings(&self) -> Result<Inventory, Error> {
+        // An inventory has a long time limit, so this question finds the silent nodes first.
+        let probe = About::Orders(Vec::new(), Committees::None);
+        let there =
+            Vec::from_iter(self.ask_nodes::<Acknowledgement>(probe, None).await?.by.into_keys());
+        let lists =
+            try_join_all(there.clone().into_iter().map(|node| self.inventory(node))).await?;
+        let mut all = Inventory::default();
+        for (node, entries) in there.into_iter().zip(lists) {
+            all.answered.extend(entries.is_some().then_some(node));
+            for entry in entries.into_iter().flatten().filter(|entry| !entry.is_held) {
+                let holders = match entry.epoch {
+                    Some(epoch) => {
+                        all.versions.entry(epoch.key).or_default().entry(epoch.version).or_default()
+                    }
+                    None => all.orders.entry(entry.hash).or_default(),
+                };
+                holders.insert(node);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Asks the nodes about their homes. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if no coordinator relays the question.
+    #[doc(hidden)]
+    pub async fn setups(&self) -> Result<BTreeMap<NodeIndex, Setup>, Error> {
+        Ok(self.ask_nodes(About::Setup, None).await?.by)
+    }
+
+    /// Makes a client's home ask as operators do, which coordinators allow to named readers. Not a stable
+    /// interface.
+    #[doc(hidden)]
+    pub fn act_as_reader(&self) {
+        self.client.0.is_reader.store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// Returns whether this home asks for all that operators read.
+    pub(crate) fn reads_all(&self) -> bool {
+        self.client.0.reads_all()
+    }
+}

@@ -1,0 +1,124 @@
+//! A key's terms, as its signed orders state them.
+
+use super::Snapshot;
+use crate::decision::Stamp;
+use quorate_types::{
+    Action, Committee, CreateKey, Hash, KeyVersion, Order, Repeat, RotateKey, SetAccess, schedule,
+};
+use std::collections::BTreeMap;
+
+/// A key that was ordered. Its grants and state are among the snapshot's settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Key {
+    /// At least one version.
+    pub versions: BTreeMap<KeyVersion, Version>,
+    /// The newest order about scheduled versions. With `times` 0 it has ended the schedule.
+    pub rotation: Option<Rotation>,
+    /// Whether the holder of a mandate has created it.
+    pub is_mandated: bool,
+    /// Two orders of one chain with the same predecessor. The one that more nodes hold is first.
+    pub fork: Option<[Hash; 2]>,
+}
+
+/// One version of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    /// Its creation, with the committee, `q` and waivers of the newest applied reshare, even if that
+    /// ceremony is unfinished.
+    pub terms: CreateKey,
+    pub created: Stamp,
+    /// The newest reshare that has changed its nodes or its threshold, such as a drain.
+    pub moved: Option<Stamp>,
+    /// Its own schedule of refreshes.
+    pub refresh: Option<Repeat>,
+    /// Whether nodes hold an epoch of it. They do not before its ceremony or after its destruction.
+    pub exists: bool,
+}
+
+/// A schedule of versions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rotation {
+    pub schedule: RotateKey,
+    /// The refreshes of the versions that it creates.
+    pub refresh: Option<Repeat>,
+    pub stamp: Stamp,
+}
+
+impl Key {
+    /// Returns the newest version that exists, or else the newest that was ordered.
+    #[must_use]
+    pub fn newest(&self) -> &Version {
+        let newest = self.versions.values().max_by_key(|version| version.exists);
+        newest.expect("a key has a version")
+    }
+
+    /// Returns whether any version exists. If none does, the key is unfinished or destroyed.
+    #[must_use]
+    pub fn exists(&self) -> bool {
+        self.newest().exists
+    }
+
+    /// Creates a key from its first order; `None` if that creates no version.
+    pub(crate) fn from_order(order: &Order, stamp: Stamp) -> Option<Self> {
+        let terms = order.action.create_key()?;
+        let versions = [(terms.version, Version::new(terms.clone(), order, stamp))].into();
+        Some(Self { versions, rotation: None, is_mandated: false, fork: None })
+    }
+
+    /// Applies an order of one of the key's chains, as if its ceremony succeeds.
+    pub(crate) fn apply(&mut self, order: &Order, stamp: Stamp) {
+        match &order.action {
+            Action::RotateKey(rotate) => {
+                let refresh = schedule::refresh_of_new_versions(order);
+                self.rotation = Some(Rotation { schedule: rotate.clone(), refresh, stamp });
+            }
+            Action::Reshare(to) => {
+                let Some(version) = self.versions.get_mut(&to.version) else { return };
+                let terms = &mut version.terms;
+                if !schedule::is_same_place(&terms.committee, &to.committee) {
+                    version.moved = Some(stamp);
+                }
+                (terms.committee, terms.q) = (to.committee.clone(), to.q);
+                terms.danger_concentrated = to.danger_concentrated;
+                terms.acknowledge_fragile = to.acknowledge_fragile;
+                version.refresh = to.repeat;
+            }
+            Action::ResolveFork(_) => self.fork = None,
+            _ => self
+                .versions
+                .extend(Self::from_order(order, stamp).into_iter().flat_map(|key| key.versions)),
+        }
+    }
+}
+
+impl Version {
+    pub(crate) fn new(terms: CreateKey, order: &Order, created: Stamp) -> Self {
+        let refresh = schedule::refresh(order, terms.version);
+        Self { terms, created, moved: None, refresh, exists: true }
+    }
+
+    /// Returns the grants with which it was created.
+    #[must_use]
+    pub fn grants(&self) -> SetAccess {
+        SetAccess::initial(&self.terms, self.created.at)
+    }
+}
+
+impl Snapshot {
+    /// Returns a key's schedule, if it has versions left to create and all its nodes are in the roster.
+    #[must_use]
+    pub fn running_rotation<'a>(&self, key: &'a Key) -> Option<&'a Rotation> {
+        key.rotation.as_ref().filter(|Rotation { schedule, .. }| {
+            schedule.last_in_time().is_some_and(|last| last > key.newest().terms.version)
+                && self.now < schedule.until
+                && self.has_members(&schedule.create.committee)
+        })
+    }
+
+    /// Returns whether the roster has every member of a committee, under the same identity.
+    #[must_use]
+    pub fn has_members(&self, committee: &Committee) -> bool {
+        let identity = |index| self.roster.node(index).map(|node| node.identity);
+        committee.members().iter().all(|member| identity(member.index) == Some(member.identity))
+    }
+}

@@ -1,0 +1,150 @@
+//! Missing evidence never counts as absence.
+
+use crate::{
+    requests::{self, Request, allows, covering},
+    world::{self, NOW, Rng, cases},
+};
+use quorate_board::Section;
+use quorate_control::{
+    assemble::{Inventory, Listed, Nodes, Postings, Reports, assemble},
+    decision::Decision,
+    diff::{Fact, diff},
+    snapshot::{Doubt, Snapshot, Unknown},
+};
+use quorate_types::{Action, Grantee, KeyVersion, Order, Reshare, Revised, authority::Link};
+
+#[test]
+fn access_that_a_quorum_serves_is_never_overlooked() {
+    cases(1500, overlooks_nothing);
+}
+
+#[test]
+#[ignore = "long"]
+fn properties_of_evidence_hold_at_length() {
+    cases(100_000, overlooks_nothing);
+}
+
+/// Five nodes hold different parts of one key's history, and some of them answer.
+fn overlooks_nothing(rng: &mut Rng) {
+    let (name, mut cluster) = (world::key_name(0), world::empty());
+    let create = world::version(rng, &cluster, name.clone());
+    let (mut orders, mut states) = (Vec::new(), Vec::new());
+    for at in 0..=rng.below(5) {
+        orders.push(cluster.draft(match rng.below(5) {
+            _ if at == 0 => Action::CreateKey(create.clone()),
+            0 => Action::RevokeClient { client: world::client(at - 1).client },
+            1 => Action::SetGroup(world::group(rng, world::group_name(0))),
+            _ => Action::SetAccess(world::access(rng, name.clone())),
+        }));
+        cluster.enact(&orders[at]);
+        states.push(cluster.clone());
+    }
+    let last = orders.len() - 1;
+    let reached = [(); 5].map(|()| if rng.chance(65) { last } else { rng.below(last + 1) });
+    let answering = Vec::from_iter((1..=5).filter(|_| rng.chance(80)));
+    let at = |node: u16| reached[usize::from(node) - 1];
+    let holders = |order| Vec::from_iter(answering.iter().copied().filter(|n| at(*n) >= order));
+    let held = Vec::from_iter((0..).zip(orders).map(|(number, order)| (order, holders(number))));
+    let seen = observe(&reports(&held, &answering));
+    if answering.len() < 3 {
+        return assert!(seen.keys.is_err() && seen.clients.is_err() && seen.groups.is_err());
+    }
+    if answering.len() == 5 && reached == [last; 5] {
+        let mut changes = diff(&seen, &cluster);
+        // A prediction remembers the clients that only a replaced grant has named.
+        changes.retain(|change| !matches!(change.after, Some(Fact::Client(_))));
+        assert!(changes.is_empty() && seen.doubts.is_empty(), "{changes:#?} {:?}", seen.doubts);
+    }
+    for request in requests::sample(rng).iter().filter(|request| request.key == name) {
+        let serving = create.committee.indices().filter(|n| allows(&states[at(n.get())], request));
+        if serving.count() >= create.committee.threshold().as_usize() {
+            assert!(allows(&seen, request) || is_doubted(&seen, request), "{request:?}");
+        }
+    }
+}
+
+/// Returns whether a snapshot states a doubt that could account for a request.
+fn is_doubted(seen: &Snapshot, request: &Request) -> bool {
+    seen.doubts.iter().any(|doubt| match doubt {
+        Doubt::Disputed(subject @ Revised::Access(_)) => {
+            let mut rivals =
+                seen.settings[subject].rivals.iter().flat_map(|r| covering(r, request));
+            rivals.any(
+                |to| !matches!(to, Grantee::Client { client, .. } if *client != request.client),
+            )
+        }
+        other => matches!(other, Doubt::SilentQuorum(_) | Doubt::Disputed(Revised::Group(_))),
+    })
+}
+
+fn nodes(indices: &[u16]) -> Nodes {
+    indices.iter().copied().map(world::node).collect()
+}
+
+/// Returns the reports of nodes that hold some orders, and the first version of the first key.
+fn reports(held: &[(Decision, Vec<u16>)], answering: &[u16]) -> Reports {
+    let listed = held.iter().map(|(decision, _)| Listed {
+        link: Link { hash: decision.stamp.order, order: decision.order().unwrap().clone() },
+        is_mandated: false,
+        has_fallen: false,
+    });
+    let orders = held.iter().filter(|(_, by)| !by.is_empty());
+    let inventory = Inventory {
+        answered: nodes(answering),
+        orders: orders.map(|(decision, by)| (decision.stamp.order, nodes(by))).collect(),
+        versions: [(world::key_name(0), [(KeyVersion::FIRST, nodes(answering))].into())].into(),
+    };
+    Reports {
+        orders: Some(Ok(listed.collect())),
+        inventory: Some(Ok(inventory)),
+        ..Reports::default()
+    }
+}
+
+fn observe(reports: &Reports) -> Snapshot {
+    assemble(world::empty().cluster, NOW, reports)
+}
+
+const ALL: [u16; 5] = [1, 2, 3, 4, 5];
+
+/// Returns the creation of a key, a drain of its fifth node, and a refresh.
+fn drained() -> [Decision; 3] {
+    let (cluster, terms) =
+        (world::empty(), world::creation(world::key_name(0), world::committee(&ALL, 3)));
+    let after = |earlier: &Decision, first_number| {
+        let moved =
+            Reshare { first_number, ..world::reshare(&terms, world::committee(&ALL[..4], 3)) };
+        let order = cluster.draft(Action::Reshare(moved)).order().unwrap().clone();
+        Decision::from_order(Order { predecessor: earlier.stamp.order, ..order })
+    };
+    let created = cluster.draft(Action::CreateKey(terms.clone()));
+    let drain = after(&created, 2000);
+    let refresh = after(&drain, 4000);
+    [created, drain, refresh]
+}
+
+#[test]
+fn terms_follow_the_chain_that_nodes_hold() {
+    let [created, drain, refresh] = drained();
+    let mut held = [(created, ALL.to_vec()), (drain.clone(), vec![]), (refresh, vec![])];
+    let newest = |held: &[_]| {
+        let version =
+            observe(&reports(held, &ALL)).key(&world::key_name(0)).unwrap().newest().clone();
+        (version.terms.committee.size(), version.moved)
+    };
+    assert_eq!(newest(&held), (5, None), "a coordinator alone adds no order");
+    held[2].1 = ALL.to_vec();
+    assert_eq!(newest(&held), (4, Some(drain.stamp)));
+}
+
+#[test]
+fn withheld_orders_and_unanswered_rules_are_unknown() {
+    let mut reports = reports(&drained().map(|order| (order, ALL.to_vec())), &ALL);
+    reports.orders.as_mut().unwrap().as_mut().unwrap().pop();
+    let annexes = nodes(&[1, 2]).into_iter().map(|node| (node, Vec::new())).collect();
+    reports.board.insert(Section::Cooling, Ok(Postings { annexes, ..Postings::default() }));
+    let seen = observe(&reports);
+    assert_eq!(seen.keys, Err(Unknown::Withheld));
+    assert_eq!(seen.rules, Err(Unknown::TooFewNodes { answered: 2, nodes: 5 }));
+    assert_eq!(seen.mandates, Err(Unknown::OutOfScope));
+}
