@@ -12,6 +12,8 @@ mod evidence;
 mod head;
 mod observation;
 mod offer;
+#[doc(hidden)]
+pub mod order_forks;
 mod release;
 mod testimony;
 #[cfg(test)]

@@ -240,3 +240,15 @@ fn formats_match_their_snapshots() {
         "a changed format needs a new version:\n{lines}"
     );
 }
+
+#[test]
+fn fork_report_keeps_its_bytes() {
+    use crate::order_forks::{ForkReport, OpenFork};
+    use quorate_types::{ChainId, Hash};
+
+    let chain = ChainId::Key("k".parse().unwrap());
+    let report = ForkReport(vec![OpenFork { chain, kept: Hash([1; 32]), refused: Hash([2; 32]) }]);
+    let bytes = [&b"QFKR\0\x01\0\0\0\x01\x02\0\0\0\x01k"[..], &[1; 32], &[2; 32]].concat();
+    assert_eq!(report.to_bytes(), bytes);
+    assert_eq!(ForkReport::from_bytes(&bytes).unwrap(), report);
+}

@@ -8,7 +8,10 @@ use quorate_rpc::{
         SharesResponse, custody_server::Custody, shares_server::Shares,
     },
 };
-use quorate_types::{KeyName, NodeIndex};
+use quorate_types::{
+    Format, KeyName, NodeIndex, renewal_report::RenewalQuery, share_age::AgeQuery,
+};
+use quorate_witness::order_forks::ForkQuery;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -52,14 +55,23 @@ impl Shares for CustodyService {
     ) -> Result<Response<SharesResponse>, Status> {
         // The node sees only the coordinator, so the caller must be checked here.
         let peer = Peer::from_request(&request);
-        if !peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key)) {
-            return Err(Fault::denied("nodes prove their shares to operators").into());
-        }
         let deadline = Deadline::from_metadata(request.metadata(), timing::SHARE_PROOF_TIMEOUT);
         let SharesRequest { node, query } = request.into_inner();
+        let is_admitted = peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key))
+            || (asks_for_report(&query) && self.0.readers.is_reader(peer, deadline).await);
+        if !is_admitted {
+            return Err(Fault::denied("nodes prove their shares to operators").into());
+        }
         let node = quorate_rpc::index("node", node).map_err(Fault::from)?;
         let node = NodeIndex::new(node).map_err(|e| Fault::invalid(e.to_string()))?;
         let report = self.0.custody.ask_shares(node, query, deadline.for_collecting()).await?;
         Ok(Response::new(SharesResponse { report }))
     }
+}
+
+/// Returns whether a query is one of `doctor`'s, which use no share and change nothing.
+fn asks_for_report(query: &[u8]) -> bool {
+    AgeQuery::from_bytes(query).is_ok()
+        || RenewalQuery::from_bytes(query).is_ok()
+        || ForkQuery::from_bytes(query).is_ok()
 }

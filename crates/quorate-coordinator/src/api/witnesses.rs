@@ -33,7 +33,11 @@ impl Witnesses for WitnessesService {
         &self,
         request: Request<TestifyRequest>,
     ) -> Result<Response<TestifyResponse>, Status> {
-        let (request, deadline) = self.admit(request)?;
+        let until = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
+        // A reader's `doctor` must see the alarms that an operator's sees.
+        let is_reader = request.get_ref().alarms_only
+            && self.0.readers.is_reader(Peer::from_request(&request), until).await;
+        let (request, deadline) = if is_reader { forward(request)? } else { self.admit(request)? };
         let node = node(request.get_ref().node)?;
         let mut client = self.0.carrier.cosigning(node)?;
         let call = async move { Ok(client.testify(request).await?.into_inner()) };
@@ -64,10 +68,14 @@ impl WitnessesService {
         if !peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key)) {
             return Err(Fault::denied("witnesses are shown to operators"));
         }
-        let deadline = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
-        // The new request carries the deadline, and none of the caller's other metadata.
-        Ok((deadline.request(request.into_inner())?, deadline))
+        forward(request)
     }
+}
+
+fn forward<T>(request: Request<T>) -> Result<(Request<T>, Deadline), Fault> {
+    let deadline = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
+    // The new request carries the deadline, and none of the caller's other metadata.
+    Ok((deadline.request(request.into_inner())?, deadline))
 }
 
 fn node(index: u32) -> Result<NodeIndex, Fault> {

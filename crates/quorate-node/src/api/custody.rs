@@ -5,6 +5,7 @@ use crate::{
     core::Core,
     custody::{canaries, key_view, share_proofs},
     keys::{renewals, share_age},
+    orders::forks,
     repairs,
 };
 use quorate_rpc::Fault;
@@ -18,6 +19,7 @@ use quorate_types::{
     share_age::AgeQuery,
     share_repair::{LossEvidence, MendRequest},
 };
+use quorate_witness::order_forks::ForkQuery;
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
@@ -68,6 +70,9 @@ fn answer(core: &Core, query: &[u8]) -> Result<Vec<u8>, Fault> {
         share_age::answer(&core.local, query)
     } else if RenewalQuery::from_bytes(query).is_ok() {
         renewals::answer(&core.keys, query)
+    } else if ForkQuery::from_bytes(query).is_ok() {
+        let report = forks::report(&core.local).map_err(|error| error.fault(&core.local))?;
+        Ok(core.local.attest(query, report).to_bytes())
     } else if let Ok(request) = MendRequest::from_bytes(query) {
         share_proofs::mend(&core.custody, &request.nonce).map(|()| Vec::new())
     } else if let Ok(evidence) = LossEvidence::from_bytes(query) {

@@ -21,6 +21,7 @@ use quorate_crypto::{PublicKey, hash::Label};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Store};
 use quorate_types::{ChainId, Event, Format, Hash, Order, SignedOrder, VerifiedOrder};
+use quorate_witness::order_forks::{ForkReport, MAX_FORKS, OpenFork};
 use std::collections::BTreeSet;
 
 /// The most orders that are searched for a fork: ten years of one order an hour.
@@ -75,6 +76,16 @@ fn open(local: &Local, chain: &ChainId) -> records::Read<Option<(Hash, Hash)>> {
     let blocks =
         records::order_holds(store, &first)? && records::is_under(&local.cluster(), &second);
     Ok(blocks.then_some((first, refused)))
+}
+
+/// Lists the forks that block a chain here.
+pub(crate) fn report(local: &Local) -> records::Read<ForkReport> {
+    let blocking = |order: records::Read<SignedOrder>| -> records::Read<Option<OpenFork>> {
+        let Some(chain) = records::parse_order(&order?)?.chain() else { return Ok(None) };
+        Ok(open(local, &chain)?.map(|(kept, refused)| OpenFork { chain, kept, refused }))
+    };
+    let forks = kept::all_refused(&*local.store).filter_map(|order| blocking(order).transpose());
+    forks.take(MAX_FORKS).collect::<Result<_, _>>().map(ForkReport)
 }
 
 /// Records that `second` has the same predecessor as `first`, which is kept for now. Returns the

@@ -1,6 +1,6 @@
 //! The stored records of forks.
 
-use crate::records::{Read, RecordError, get, head_key, tag, tagged};
+use crate::records::{Read, RecordError, Scan, get, head_key, tag, tagged};
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{ChainId, Format, Hash, SignedOrder};
 
@@ -27,6 +27,15 @@ pub(crate) fn open(store: &dyn Store, chain: &ChainId) -> Read<Option<(Hash, Has
     let hashes = <[u8; 64]>::try_from(&bytes[..]).map_err(|_| RecordError::Damaged("open fork"))?;
     let hash = |half: &[u8]| half.try_into().ok().map(Hash);
     Ok(hash(&hashes[..32]).zip(hash(&hashes[32..])))
+}
+
+/// The refused order of each recorded fork, also of those that have lapsed.
+pub(crate) fn all_refused(store: &dyn Store) -> impl Iterator<Item = Read<SignedOrder>> {
+    Scan::new(store, Tree::Orders, tag::OPEN_FORK).map(move |record| {
+        let (_, hashes) = record?;
+        let second = hashes.last_chunk().ok_or(RecordError::Damaged("open fork"))?;
+        refused(store, &Hash(*second))?.ok_or(RecordError::Damaged("forked order"))
+    })
 }
 
 /// Records the fork that blocks a chain.
