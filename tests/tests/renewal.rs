@@ -253,6 +253,26 @@ fn carries_on(cluster: &mut Cluster, sealed: &[u8]) {
 }
 
 #[test]
+#[ignore = "long"]
+fn reader_sees_what_a_renewal_leaves() {
+    let cluster = &Cluster::of(4).threshold(2).start();
+    let file = cluster.home("cluster.toml");
+    fs::write(&file, "[rules]\nreaders = [\"client\"]\n").unwrap();
+    ok(&run(cluster, ALICE, &format!("apply {} --yes", file.display())));
+    ok(&run(cluster, ALICE, "mandate give shop/ --client client --quota 9"));
+    ok(&run(cluster, ALICE, "cooling-off set 8s"));
+    let (card, code) = prepare(cluster, 3);
+    ends(&run(cluster, ALICE, &format!("cluster renew 3 {card} {code} --yes")), WAITING, "veto");
+    eventually("the renewal goes on", || {
+        run(cluster, ALICE, "cluster renew --yes").status.success()
+    });
+    let findings = report(cluster, "client", "doctor")["findings"].to_string();
+    has(&findings, "home_not_erased");
+    assert!(!findings.contains("order_waiting"), "{findings}");
+    ok(&run(cluster, "client", "key create shop/a"));
+}
+
+#[test]
 #[ignore = "ci"]
 fn status_keeps_a_suspect_halted_and_stopped() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();

@@ -7,6 +7,7 @@ mod habits;
 mod message_text;
 mod parties;
 mod released;
+mod remedies;
 mod safeguards;
 mod sign;
 mod usage;

@@ -77,8 +77,6 @@ mod submission;
 mod values;
 mod versions;
 
-pub(crate) use findings::{generations::findings as generation_findings, short_list};
-
 pub use access::NewGrant;
 pub use batch::{Batch, BatchProgress};
 pub use clients::Clients;
@@ -113,10 +111,7 @@ pub mod internal {
         committee::{committee, receipts},
         deletions::{delete_versions, keep_versions, not_scheduled},
         findings::{
-            Known, about_keys, age, backups::findings as backup_findings,
-            ends::findings as end_findings, engine::finding as engine_finding, findings,
-            identities, logs::findings as log_findings, of_keys as key_findings, out_of_reach,
-            schedules as schedule_finding, with_suspects,
+            Known, age, facts, findings, identities, log_findings, of_keys as key_findings,
         },
         hybrid::hybrid_committee,
         refreshes::{cannot_list, is_gap},

@@ -245,15 +245,6 @@ pub(crate) const SHARE_AGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// in a backup.
 pub(crate) const GENERATION_LIFE: Duration = Duration::from_secs(365 * 86_400);
 
-/// The notice that is given before that. Custodians must make seeds, and operators sign.
-pub(crate) const GENERATION_NOTICE: Duration = Duration::from_secs(30 * 86_400);
-
-/// The age at which a custodian's check causes a warning. A yearly one may be two weeks late.
-pub(crate) const CHECK_STALE_AFTER: Duration = Duration::from_secs(380 * 86_400);
-
-/// The age at which a coordinator's last complete pass causes a warning. A weekend's outage does.
-pub(crate) const BACKUP_STALE_AFTER: Duration = Duration::from_secs(2 * 86_400);
-
 /// The time between two questions about a running pass.
 pub(crate) const BACKUP_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -292,12 +283,6 @@ pub(crate) const RECOVERY_RETRY_PAUSES: [Duration; 3] =
 /// The notice that is given before a grant expires. Several operators may have to sign the
 /// renewal, and some may be on holiday.
 pub const GRANT_EXPIRY_NOTICE: Duration = Duration::from_secs(30 * 86_400);
-
-/// The age in days beyond which a share is worth a notice: it has missed a quarterly refresh.
-pub(crate) const SHARE_NOTICE_DAYS: u64 = 100;
-
-/// The age in days beyond which a share causes a warning: it has missed even a yearly refresh.
-pub(crate) const SHARE_WARNING_DAYS: u64 = 400;
 
 /// The time before which an expiring grant is reported.
 #[must_use]

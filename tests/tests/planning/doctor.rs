@@ -96,3 +96,46 @@ fn doctor_names_risks_and_readers_only_read() {
         run(cluster, "ci", "plan FILE").status.code() == Some(3)
     });
 }
+
+/// Returns a home's finding with this code, from a report in which everything is checked.
+fn finding(cluster: &Cluster, home: &str, code: &str) -> Option<Value> {
+    let mut report = Value::Null;
+    eventually("everything is checked", || {
+        let output = run(cluster, home, "--output json doctor");
+        report = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        report["unknown"] == json!([])
+    });
+    report["findings"].as_array().unwrap().iter().find(|found| found["code"] == code).cloned()
+}
+
+#[test]
+#[ignore = "ci"]
+fn doctor_sees_forks_and_vetoed_plans() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).start();
+    let rival = cluster.home("rival").display().to_string();
+    ok(&run(cluster, "operator-1", &format!("key create k --client client --order-out {rival}")));
+    ok(&run(cluster, "operator-3", &format!("order sign {rival} --yes")));
+    let text = clients(cluster, &["ci"])
+        + "[groups.a]\nmembers = [\"ci\"]\n[groups.b]\nmembers = [\"ci\"]\n\
+           [keys.k]\nthreshold = 2\ngroups = [\"a\"]\n[rules]\nreaders = [\"ci\"]\n";
+    ok(&apply(cluster, &text));
+    assert_eq!(finding(cluster, "ci", "orders_forked"), None);
+
+    // Every node refuses the rival, so it is in no history, and yet it blocks the key's orders.
+    assert!(
+        !run(cluster, "operator-3", &format!("--direct order submit {rival}")).status.success()
+    );
+    let fork = finding(cluster, "ci", "orders_forked").expect("the reader sees the fork");
+    assert_eq!(fork["fields"]["key"], "k");
+    order(cluster, fork["remedy"]["command"].as_str().unwrap().strip_prefix("quorate ").unwrap());
+    assert_eq!(finding(cluster, "ci", "orders_forked"), None);
+
+    order(cluster, "cooling-off set 48h");
+    assert_exit(&apply(cluster, &text.replace("[\"a\"]", "[\"b\"]")), 8);
+    assert!(finding(cluster, "ci", "restriction_pending").is_some());
+    let waiting = finding(cluster, "ci", "order_waiting").unwrap();
+    let id = waiting["fields"]["id"].as_str().unwrap();
+    ok(&run(cluster, "operator-3", &format!("order veto {id} --reason no")));
+    let report = ok(&run(cluster, "ci", "doctor"));
+    assert!(!report.contains("order approve"), "{report}");
+}

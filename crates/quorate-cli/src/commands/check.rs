@@ -35,8 +35,16 @@ impl CheckLevel {
 
 /// The failure for `--check`, if any finding has at least that severity.
 pub(crate) fn attention(found: &[Finding], check: Option<CheckLevel>) -> Option<Failure> {
+    attention_for(found.iter().map(|finding| finding.severity), check)
+}
+
+/// Like [`attention`], for a report that shows its problems in a table.
+pub(crate) fn attention_for(
+    severities: impl IntoIterator<Item = Severity>,
+    check: Option<CheckLevel>,
+) -> Option<Failure> {
     let least = check?.severity();
-    let grave = found.iter().filter(|finding| finding.severity >= least).count();
+    let grave = severities.into_iter().filter(|severity| *severity >= least).count();
     let message = count(grave, "finding needs attention", "findings need attention");
     (grave > 0).then(|| Failure::with_code(code::ATTENTION, message))
 }
@@ -55,11 +63,12 @@ pub(crate) fn verdict(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_control::{diagnostic::Diagnostic, findings::codes};
 
     #[test]
     fn only_grave_enough_findings_fail_the_check() {
-        let lines = [Severity::Critical, Severity::Warning]
-            .map(|severity| Finding::new(severity, "keys", String::new(), String::new()));
+        let lines =
+            Finding::list([&codes::KEY_BELOW_THRESHOLD, &codes::KEY_DEGRADED].map(Diagnostic::new));
         assert!(attention(&lines, Some(CheckLevel::Critical)).is_some_and(|f| f.code == 6));
         assert!(attention(&lines[1..], Some(CheckLevel::Critical)).is_none());
         assert!(attention(&lines[1..], Some(CheckLevel::Warning)).is_some());

@@ -13,6 +13,7 @@ use quorate_client::{
     admin::{Ended, Finding, RefreshSchedule, internal},
     operator::ScheduleScope,
 };
+use quorate_control::findings::schedules;
 use quorate_types::{Millis, NodeIndex, Roster, VerifiedEpoch};
 use serde_json::{Value, json};
 
@@ -117,7 +118,7 @@ pub(super) async fn end_findings(
 ) -> Result<Vec<Finding>, Error> {
     match operator.schedule_ends(scope).await {
         Err(error) if internal::cannot_list(&error) => Ok(Vec::new()),
-        ends => Ok(internal::end_findings(&ends?)),
+        ends => Ok(Finding::list(schedules::ends(&internal::facts::schedule_ends(&ends?)))),
     }
 }
 

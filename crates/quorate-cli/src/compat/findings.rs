@@ -10,7 +10,7 @@ use quorate_client::{
 };
 use quorate_quorum::holders::Obstacles;
 use quorate_types::{Millis, PartyName, Roster};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A problem or risk of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,22 +29,16 @@ impl Finding {
     /// One line for people.
     #[must_use]
     pub fn line(&self) -> String {
-        self.to_sdk().line()
+        format!("{}: {}", self.text, self.mend)
     }
 
     /// The finding as JSON.
     #[must_use]
     pub fn json(&self) -> Value {
-        self.to_sdk().json()
-    }
-
-    fn to_sdk(&self) -> admin::Finding {
-        admin::Finding::new(
-            self.severity.severity(),
-            self.about,
-            self.text.clone(),
-            self.mend.clone(),
-        )
+        json!({
+            "severity": self.severity.word(), "about": self.about, "text": self.text,
+            "mend": self.mend,
+        })
     }
 
     fn from_sdk(finding: admin::Finding) -> Self {
@@ -107,5 +101,6 @@ pub fn of_keys(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
 /// The failure for `--check`, if any finding has at least that severity.
 #[must_use]
 pub fn attention(found: &[Finding], check: Option<Severity>) -> Option<Failure> {
-    check::attention(&found.iter().map(Finding::to_sdk).collect::<Vec<_>>(), check).map(Into::into)
+    check::attention_for(found.iter().map(|finding| finding.severity.severity()), check)
+        .map(Into::into)
 }

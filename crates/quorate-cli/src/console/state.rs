@@ -7,10 +7,12 @@ use quorate_client::{
     admin::{
         Finding,
         hint::{self, Hint},
-        internal::{
-            Known, backup_findings, identities, notice_horizon, out_of_reach, with_suspects,
-        },
+        internal::{Known, facts, identities, notice_horizon},
     },
+};
+use quorate_control::{
+    findings::{codes, findings},
+    snapshot::Snapshot,
 };
 use quorate_types::{NodeEntry, Roster};
 use serde_json::{Value, json};
@@ -27,26 +29,11 @@ pub(super) fn json(sources: &Sources) -> Value {
     // Each version of a key has a refresh schedule of its own.
     ended.dedup_by_key(|schedule| (schedule.key, schedule.kind));
     let nodes = sources.nodes.value().unwrap_or_default();
-    let suspects = sources.freezes.value().map(|list| list.suspects()).unwrap_or_default();
-    let mut found = with_suspects(
-        Known {
-            nodes: &nodes,
-            keys: &keys,
-            silent: &sources.silent_coordinators.value().unwrap_or_default(),
-            ended: &ended.iter().map(|schedule| schedule.key.to_string()).collect::<Vec<_>>(),
-            now: now(),
-            ..Known::from_roster(roster)
-        },
-        &suspects,
-    );
-    let backups = sources.backups.value().unwrap_or_default();
-    found.extend(backup_findings(&backups, &cluster, &keys, now()));
-    found.extend(sources.identities.value().iter().flat_map(|all| identities::findings(all)));
-    let owner = sources.owner.value().unwrap_or_default();
-    found.extend(owner.iter().flat_map(|rule| rule.findings(roster, &keys)));
-    out_of_reach::revise(&mut found, &nodes, &keys);
-    found.sort_by_key(|finding| Reverse(finding.severity));
-    let is_out_of_reach = out_of_reach::applies(&nodes, &keys);
+    let silent = &sources.silent_coordinators.value().unwrap_or_default();
+    let ended = &ended.iter().map(|schedule| schedule.key.to_string()).collect::<Vec<_>>();
+    let known = Known { roster, nodes: &nodes, keys: &keys, silent, ended, now: now() };
+    let found = cluster_findings(sources, known);
+    let is_out_of_reach = found.iter().any(|f| f.code == codes::KEY_BELOW_THRESHOLD.name);
     let obstacles = hint::obstacles(&nodes);
     let unusable = keys.iter().filter(|k| k.is_expected(&obstacles) && k.spare(&obstacles) < 0);
     // Every role gets these feeds. Operators get more.
@@ -86,6 +73,28 @@ pub(super) fn json(sources: &Sources) -> Value {
     })
 }
 
+/// Applies the rules to the feeds that have arrived. The page shows the state of each feed.
+fn cluster_findings(sources: &Sources, known: Known<'_>) -> Vec<Finding> {
+    let mut snapshot = Snapshot::unobserved(sources.operator.cluster(), known.now);
+    snapshot.health = known.health();
+    if let Some(backups) = sources.backups.value() {
+        backups.describe(&mut snapshot);
+    }
+    if let Some(freezes) = sources.freezes.value() {
+        snapshot.health.freezes = Ok(freezes.facts());
+    }
+    if let Some(all) = sources.identities.value() {
+        snapshot.health.renewals = Ok(identities::facts(&all));
+    }
+    let mut found = Finding::list(findings(&snapshot));
+    // The feed of freezes has these, each with a headline.
+    found.retain(|finding| finding.about != codes::FREEZE_ACTIVE.subject);
+    let owner = sources.owner.value().unwrap_or_default();
+    found.extend(owner.iter().flat_map(|rule| rule.findings(known.roster, known.keys)));
+    found.sort_by_key(|finding| Reverse(finding.severity));
+    found
+}
+
 pub(super) fn node(node: &NodeEntry) -> Value {
     json!({
         "node": node.index.get(), "name": node.name.as_str(), "provider": node.provider.as_str(),
@@ -95,7 +104,11 @@ pub(super) fn node(node: &NodeEntry) -> Value {
 
 /// Omits the name and the place that a coordinator reports. The page takes both from the roster.
 fn health(node: &NodeStatus, is_out_of_reach: bool) -> Value {
-    let detail = if is_out_of_reach { out_of_reach::detail(node) } else { node.detail.clone() };
+    let detail = if is_out_of_reach {
+        facts::node(node).fault.unwrap_or_default()
+    } else {
+        node.detail.clone()
+    };
     json!({
         "node": node.node, "state": if node.reachable { &node.state } else { "unreachable" },
         "keys": node.keys, "latency_micros": node.latency_micros, "version": node.version,

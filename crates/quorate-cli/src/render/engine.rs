@@ -1,9 +1,7 @@
 //! Says whether a signer can choose the first ECDSA engine for a key.
 
-use quorate_client::{
-    Key,
-    admin::{Finding, internal::engine_finding},
-};
+use quorate_client::{Key, admin::Finding};
+use quorate_control::findings::keys::first_engine;
 use quorate_types::{Cluster, SetKeyState};
 use serde_json::{Value, json};
 
@@ -20,7 +18,11 @@ impl FirstEngine {
         if state.is_some_and(|state| state.demands().no_first_engine) {
             return Some(Self::Refused);
         }
-        Some(engine_finding(cluster, &[key.name().as_str()]).map_or(Self::Refused, Self::Allowed))
+        Some(
+            first_engine(cluster, [key.name()])
+                .map(Finding::new)
+                .map_or(Self::Refused, Self::Allowed),
+        )
     }
 
     pub(crate) fn warning(&self) -> Option<String> {

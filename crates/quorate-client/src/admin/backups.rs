@@ -9,15 +9,20 @@ mod tests;
 
 pub use key::KeyBackups;
 
+use super::findings::facts::backup_store;
 use crate::{
     network::api::{BackupStatus, NodeStatus},
     operator::Operator,
     timing::{ACCOUNT_CALL_TIMEOUT, ACCOUNT_TIMEOUT},
 };
+use quorate_control::{
+    decision::Stamp,
+    snapshot::{Backup, Snapshot, Unknown, health::BackupHealth},
+};
 use quorate_quorum::recovery::Registers;
-use quorate_recovery::{GenerationAccount, Papers, Register};
+use quorate_recovery::{GenerationAccount, Papers, Pause, Register};
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{Hash, KeyName, NodeIndex};
+use quorate_types::{Cluster, Hash, KeyName, NodeIndex};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -79,6 +84,48 @@ impl Backups {
             withheld: read.withheld,
             folder: None,
         }
+    }
+
+    /// Puts the backup order and its health into a snapshot. Not a stable interface.
+    #[doc(hidden)]
+    pub fn describe(&self, snapshot: &mut Snapshot) {
+        let is_older = |kind: &FaultKind| *kind == FaultKind::Unimplemented;
+        let is_mentioned = self.registers.values().any(|register| !register.papers.is_empty());
+        snapshot.silent.extend(self.silent.keys());
+        snapshot.backup = match self.cluster_gap() {
+            None => Ok(self.newest(&snapshot.cluster)),
+            Some(_) if !is_mentioned && self.silent.values().any(is_older) => {
+                Err(Unknown::Unsupported)
+            }
+            Some(gap) => Err(Unknown::Failed(gap)),
+        };
+        let newest = self.papers.newest_backup().map(|order| order.hash());
+        // A node that obeys no order deals nothing, which is all that a stop asks for.
+        let is_on = self.state().account().is_some();
+        let disobeys =
+            |r: &Register| newest.is_some() && r.obeys != newest && (is_on || r.obeys.is_some());
+        let nodes = |is_meant: &dyn Fn(&Register) -> bool| -> Vec<NodeIndex> {
+            self.registers.iter().filter(|(_, r)| is_meant(r)).map(|(node, _)| *node).collect()
+        };
+        let older = self.silent.iter().filter(|(_, kind)| is_on && is_older(kind));
+        snapshot.health.backups = Ok(BackupHealth {
+            papers: self.papers.clone(),
+            is_mentioned,
+            disobeying: nodes(&disobeys).into_iter().chain(older.map(|(node, _)| *node)).collect(),
+            receiving: nodes(&|register| register.is_receiving),
+            store: self.current_folder().map(backup_store),
+        });
+    }
+
+    fn newest(&self, cluster: &Cluster) -> Option<Backup> {
+        let newest = self.papers.newest_backup()?;
+        Some(Backup {
+            order: newest.backup()?.clone(),
+            stamp: Stamp { at: newest.decree().issued_at, order: newest.hash() },
+            signers: newest.signed().signers(cluster.fingerprint(), cluster.roster()),
+            pause: matches!(self.state(), State::Paused(_))
+                .then(|| Pause::from_rosters(cluster, newest).unwrap_or(Pause::Undelivered)),
+        })
     }
 
     /// Returns why a backup order could be missing here, although `t` nodes have dealt under it.

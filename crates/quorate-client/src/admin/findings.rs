@@ -1,24 +1,23 @@
-//! Finds a cluster's problems and single points of failure, each with the command that fixes it.
-//! Only `age`, `drains`, `identities` and `seal` ask the cluster itself.
+//! The released form of findings. The rules are in `quorate_control::findings`.
 
 pub mod age;
-pub(super) mod backups;
-pub(super) mod canaries;
-pub(super) mod drains;
-pub(super) mod ends;
-pub(super) mod engine;
-pub(super) mod generations;
+pub mod facts;
 pub mod identities;
-mod keys;
-pub(super) mod logs;
-pub mod out_of_reach;
-pub(super) mod seal;
 
 use super::hint;
-use crate::network::api::{ListedKey, NodeStatus};
-use quorate_quorum::holders::{OVERDUE_DETAIL, Obstacle, Obstacles};
+use crate::{
+    evidence::witnesses::WitnessedLogs,
+    network::api::{ListedKey, NodeStatus},
+};
+use quorate_control::{
+    diagnostic::{self, Diagnostic, Field},
+    findings::{availability, keys, nodes, ranked},
+    snapshot::health::{Health, Node},
+};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::{Millis, NodeIndex, PartyName, Roster};
-use serde_json::{Value, json};
+use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,14 +55,30 @@ pub struct Finding {
     pub text: String,
     /// The command that fixes the problem.
     pub mend: String,
+    /// The stable name of the problem's kind (`docs/reference/diagnostics.md`).
+    pub code: &'static str,
+    pub(super) diagnostic: Diagnostic,
 }
 
 impl Finding {
-    /// Creates a finding from facts that the SDK does not collect. Not a stable interface.
+    /// Renders a diagnostic. Not a stable interface.
     #[doc(hidden)]
     #[must_use]
-    pub fn new(severity: Severity, about: &'static str, text: String, mend: String) -> Self {
-        Self { severity, about, text, mend }
+    pub fn new(diagnostic: Diagnostic) -> Self {
+        let severity = match diagnostic.severity {
+            diagnostic::Severity::Notice => Severity::Notice,
+            diagnostic::Severity::Warning => Severity::Warning,
+            diagnostic::Severity::Critical => Severity::Critical,
+        };
+        let (about, code) = (diagnostic.code.subject, diagnostic.code.name);
+        let (text, mend) = (diagnostic.text(), diagnostic.advice_text());
+        Self { severity, about, text, mend, code, diagnostic }
+    }
+
+    /// Renders several. Not a stable interface.
+    #[doc(hidden)]
+    pub fn list(diagnostics: impl IntoIterator<Item = Diagnostic>) -> Vec<Self> {
+        diagnostics.into_iter().map(Self::new).collect()
     }
 
     /// One line for people.
@@ -72,13 +87,15 @@ impl Finding {
         format!("{}: {}", self.text, self.mend)
     }
 
-    /// The finding as JSON.
+    /// The finding as JSON, with its code, its fields and its remedy.
     #[must_use]
     pub fn json(&self) -> Value {
-        json!({
-            "severity": self.severity.word(), "about": self.about, "text": self.text,
-            "mend": self.mend,
-        })
+        let mut json = self.diagnostic.json();
+        json["severity"] = self.severity.word().into();
+        json["about"] = self.about.into();
+        json["text"] = self.text.as_str().into();
+        json["mend"] = self.mend.as_str().into();
+        json
     }
 }
 
@@ -105,140 +122,49 @@ impl<'a> Known<'a> {
     pub const fn from_roster(roster: &'a Roster) -> Self {
         Self { roster, nodes: &[], keys: &[], silent: &[], ended: &[], now: Millis(0) }
     }
+
+    /// Returns the facts as the health of a snapshot.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        Health {
+            nodes: Ok(self.nodes.iter().map(facts::node).collect()),
+            keys: Ok(facts::keys(self.keys, &hint::obstacles(self.nodes))),
+            silent_coordinators: Ok(self.silent.to_vec()),
+            schedule_gaps: Ok(self.ended.to_vec()),
+            ..Health::default()
+        }
+    }
 }
 
-/// Computes all findings, the most severe first.
+/// Computes the findings that follow from these facts alone, the most severe first.
 #[must_use]
 pub fn findings(known: Known<'_>) -> Vec<Finding> {
-    with_suspects(known, &[])
-}
-
-/// Does [`findings`], and advises nobody to start these nodes, to which dealings are halted.
-#[must_use]
-pub fn with_suspects(known: Known<'_>, suspects: &[NodeIndex]) -> Vec<Finding> {
-    let mut found: Vec<Finding> =
-        operators(known.roster).into_iter().chain(coordinators(known.roster)).collect();
-    found.extend(silent(known));
-    found.extend(known.nodes.iter().filter_map(|status| node(status, suspects)));
-    found.extend(keys::shares(known.keys, &hint::obstacles(known.nodes), has_own_finding));
-    found.extend(keys::uses(known.keys, known.now));
-    found.extend(schedules(known.ended));
-    found.extend(known.nodes.iter().filter_map(overdue));
-    found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    found
+    let health = known.health();
+    let keys = health.keys.as_deref().unwrap_or_default();
+    Finding::list(availability(known.roster, &health, keys, known.now))
 }
 
 /// Computes only the findings about keys, the most severe first. Nodes with an obstacle do not count.
 #[must_use]
-pub fn of_keys(keys: &[ListedKey], obstacles: &Obstacles, now: Millis) -> Vec<Finding> {
-    let mut found = keys::shares(keys, obstacles, |_| false);
-    found.extend(keys::uses(keys, now));
-    found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    found
+pub fn of_keys(listed: &[ListedKey], obstacles: &Obstacles, now: Millis) -> Vec<Finding> {
+    let members: BTreeSet<&u32> = listed.iter().flat_map(|key| &key.committee).collect();
+    let outage = |index| obstacles.get(index).map(facts::outage);
+    let node = |&index: &u32| Node { index, outage: outage(index), ..Node::default() };
+    let nodes: Vec<Node> = members.into_iter().map(node).collect();
+    let listed = facts::keys(listed, obstacles);
+    Finding::list(ranked(
+        [keys::shares(&listed, &nodes, false), keys::access(&listed, now)].concat(),
+    ))
 }
 
-fn operators(roster: &Roster) -> Option<Finding> {
-    let k = roster.operators.len();
-    let m = usize::from(roster.quorum);
-    // With a spare operator, the others can replace a lost key.
-    if m < k {
-        return None;
-    }
-    let (text, mend) = match k {
-        1 => (
-            "one operator: if this key is lost, nothing can be changed any more".to_owned(),
-            "quorate cluster operator add CARD CARD (of three, two sign), or keep it on \
-             paper: quorate operator backup",
-        ),
-        _ => (
-            format!(
-                "all {k} operators must sign: if one key is lost, nothing can be changed any more"
-            ),
-            "quorate cluster operator add CARD, or keep the keys on paper: quorate operator backup",
-        ),
-    };
-    Some(Finding { severity: Severity::Warning, about: "operators", text, mend: mend.into() })
-}
-
-fn coordinators(roster: &Roster) -> Option<Finding> {
-    // The pattern matches only a roster with exactly one coordinator.
-    let [only] = &roster.coordinators[..] else { return None };
-    Some(Finding {
-        severity: Severity::Notice,
-        about: "coordinators",
-        text: format!(
-            "one coordinator: if {} is lost, nobody is served until an operator names another",
-            only.name
-        ),
-        mend: "quorate cluster coordinator add --coordinator-file FILE".into(),
-    })
-}
-
-/// Reports unreachable coordinators, which failover would otherwise hide.
-fn silent(known: Known<'_>) -> Option<Finding> {
-    let names: Vec<&str> = known.silent.iter().map(PartyName::as_str).collect();
-    let total = known.roster.coordinators.len();
-    let (severity, text) = match names.len() {
-        0 => return None,
-        silent if silent >= total => {
-            let none = match total {
-                1 => "the one coordinator does not answer".to_owned(),
-                _ => format!("none of {total} coordinators answers"),
-            };
-            (Severity::Critical, format!("{none}: only clients that use --direct are served"))
-        }
-        1 => (Severity::Warning, format!("{} does not answer", names[0])),
-        _ => (Severity::Warning, format!("{} do not answer", names.join(", "))),
-    };
-    // The command can name the coordinator only if just one is silent.
-    let name = if let [only] = names[..] { only } else { "NAME" };
-    let mend = format!(
-        "start it; if it is permanently lost, quorate cluster coordinator replace {name} \
-         --coordinator-file FILE"
-    );
-    Some(Finding { severity, about: "coordinators", text, mend })
-}
-
-/// A finding about keys that points to `share status` for details.
+/// Returns a finding for each log that is rewound, forked or overdue.
 #[must_use]
-pub fn about_keys(severity: Severity, text: String) -> Finding {
-    Finding { severity, about: "keys", text, mend: "quorate share status".into() }
+pub fn log_findings(roster: &Roster, witnessed: &WitnessedLogs) -> Vec<Finding> {
+    Finding::list(nodes::logs(roster, &facts::logs(witnessed)))
 }
 
-/// Reports the schedules under which a version is not refreshed or created.
-#[must_use]
-pub fn schedules(ended: &[String]) -> Option<Finding> {
-    let problem = match ended.len() {
-        0 => return None,
-        1 => "1 schedule waits for a move, or leaves a version out".to_owned(),
-        n => format!("{n} schedules wait for a move, or leave a version out"),
-    };
-    let names: Vec<&str> = ended.iter().map(String::as_str).collect();
-    Some(Finding {
-        severity: Severity::Warning,
-        about: "schedules",
-        text: format!("{problem} ({})", short_list(&names)),
-        mend: "give them again: quorate share schedule --ended".into(),
-    })
-}
-
-/// Reports a node that an overdue schedule waits for.
-fn overdue(node: &NodeStatus) -> Option<Finding> {
-    node.detail.contains(OVERDUE_DETAIL).then(|| Finding {
-        severity: Severity::Warning,
-        about: "schedules",
-        text: format!("{} {OVERDUE_DETAIL}", node.name),
-        mend: "check that it runs and its clock is right; the coordinator's log names the key"
-            .into(),
-    })
-}
-
-/// Maximum number of names in a finding.
-const SHOWN: usize = 5;
-
-pub(crate) fn short_list(names: &[&str]) -> String {
-    let ellipsis = if names.len() > SHOWN { ", …" } else { "" };
-    format!("{}{ellipsis}", names[..names.len().min(SHOWN)].join(", "))
+pub(super) fn short_list(names: &[&str]) -> String {
+    Field::names(names).to_string()
 }
 
 pub(super) fn node_names<'a>(
@@ -247,29 +173,6 @@ pub(super) fn node_names<'a>(
 ) -> String {
     let name = |i: &NodeIndex| roster.node(*i).map_or(i.to_string(), |n| n.name.to_string());
     indices.into_iter().map(name).collect::<Vec<_>>().join(", ")
-}
-
-/// Returns whether [`node`] reports this obstacle, which then adds no finding for the node's keys.
-fn has_own_finding(obstacle: Obstacle) -> bool {
-    matches!(obstacle, Obstacle::Silent | Obstacle::Barred)
-}
-
-fn node(node: &NodeStatus, suspects: &[NodeIndex]) -> Option<Finding> {
-    let obstacle = hint::obstacle(node).filter(|obstacle| has_own_finding(*obstacle))?;
-    let is_suspect = suspects.iter().any(|index| u32::from(index.get()) == node.node);
-    let mend = match obstacle {
-        Obstacle::Silent if is_suspect => format!(
-            "dealing to it is halted, so leave it stopped if its disk may have been copied: quorate \
-             cluster replace {} --node-file FILE",
-            node.node
-        ),
-        Obstacle::Silent => {
-            format!("start it; if it is permanently lost, quorate cluster replace {}", node.node)
-        }
-        _ => format!("quorate cluster replace {} --node-file FILE", node.node),
-    };
-    let text = format!("{} {}", node.name, obstacle.as_str());
-    Some(Finding { severity: Severity::Warning, about: "nodes", text, mend })
 }
 
 #[cfg(test)]
@@ -368,7 +271,7 @@ mod tests {
     #[test]
     fn overdue_schedule_needs_attention() {
         let roster = roster(2, 3, 2);
-        let detail = format!("it {OVERDUE_DETAIL}");
+        let detail = format!("it {}", quorate_rpc::reason::Symptom::Overdue.phrase());
         let nodes = [NodeStatus { reachable: true, detail, ..NodeStatus::default() }];
         let found = findings(Known { nodes: &nodes, ..Known::from_roster(&roster) });
         assert_eq!(found[0].severity, Severity::Warning);

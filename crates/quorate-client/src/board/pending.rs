@@ -99,6 +99,8 @@ pub struct Pending {
     /// The names of the clients that it revokes, where a listing has found them. Not a stable interface.
     #[doc(hidden)]
     pub revoked: BTreeMap<PublicKey, PartyName>,
+    /// Whether a veto has met it, or one of its orders.
+    pub(super) is_vetoed: bool,
     pub(super) held: Held,
     pub(super) replies: Replies,
     /// For a plan: all its postings, each with its replies.
@@ -133,16 +135,20 @@ impl Pending {
     #[doc(hidden)]
     #[must_use]
     pub fn renewal_advice(&self, cluster: &Cluster) -> Option<String> {
-        let (Papers::Roster(chain), Stage::Open) = (&self.papers, &self.stage) else { return None };
-        let next = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;
-        let node = renewed(cluster.roster(), &next)?;
         // A replacement under the same name and address looks alike, and has no code.
         Some(format!(
             "quorate cluster renew {} --code CODE, with the code from its administrator; only for a \
              replaced machine: quorate order approve {}",
-            node.name,
+            self.renews(cluster)?,
             self.short_id()
         ))
+    }
+
+    /// Returns the node whose identity it would rotate, while it needs signatures.
+    pub(super) fn renews(&self, cluster: &Cluster) -> Option<PartyName> {
+        let (Papers::Roster(chain), Stage::Open) = (&self.papers, &self.stage) else { return None };
+        let next = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;
+        Some(renewed(cluster.roster(), &next)?.name.clone())
     }
 
     /// Returns the orders that it has; none for other papers.
@@ -167,6 +173,7 @@ impl Pending {
             submitted_by: None,
             stage: Stage::Open,
             revoked: BTreeMap::new(),
+            is_vetoed: false,
             held: held.clone(),
             replies,
             parts: Vec::new(),

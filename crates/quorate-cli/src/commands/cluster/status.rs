@@ -15,10 +15,11 @@ use quorate_client::{
     admin::{
         Finding, Health,
         hint::{self, Hint},
-        internal::{age, identities, out_of_reach},
+        internal::{age, facts, identities},
     },
-    board::Inbox,
+    observe::Depth,
 };
+use quorate_control::findings::{codes, nodes::is_lost};
 use quorate_host::version;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -37,19 +38,19 @@ pub(crate) struct ClusterStatus {
 /// Fails if no coordinator answers.
 pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
-    let (admin, inbox) = (admin(&operator), Inbox::new(&operator));
+    let depth = if args.check.is_some() { Depth::AllKeys } else { Depth::FirstKeys };
     let (sender, nodes) = oneshot::channel();
-    let status =
-        async { operator.status().await.inspect(|status| drop(sender.send(status.nodes.clone()))) };
+    let status = async {
+        let status = operator.status().await;
+        status.inspect(|status| drop(sender.send((status.nodes.clone(), status.roster_version))))
+    };
     // Without the status there is no report, so its failure ends the other look-ups.
     let nodes = async { Ok(nodes.await.unwrap_or_default()) };
-    let found = async { Ok(tokio::join!(admin.health_with(nodes), inbox.findings())) };
-    let (status, (mut health, pending)) = tokio::try_join!(Box::pin(status), Box::pin(found))?;
-    health.add_findings(pending);
+    let health = async { Ok(admin(&operator).health_with(depth, nodes).await) };
+    let (status, mut health) = tokio::try_join!(Box::pin(status), Box::pin(health))?;
     let too_old = |limit| identities::too_old(&health.identities, limit, now());
     let too_old = args.max_identity_age.and_then(too_old);
     health.add_findings(Vec::from_iter(too_old));
-    health.note_coordinator_roster(status.roster_version);
     Ok(StatusReport {
         coordinator: status.coordinator,
         software: status.software,
@@ -82,8 +83,9 @@ impl Render for StatusReport {
         lines.extend(summary(nodes, &health.keys, self.threshold));
         lines.push(format!("backups: {}", health.backups.line(now())));
         lines.extend(render::identities::lines(&health.identities, now()));
-        let is_out_of_reach = out_of_reach::applies(nodes, &health.keys);
-        let is_in_findings = |node: &NodeStatus| is_out_of_reach && out_of_reach::covers(node);
+        let is_out_of_reach =
+            health.findings.iter().any(|f| f.code == codes::KEY_BELOW_THRESHOLD.name);
+        let is_in_findings = |node: &NodeStatus| is_out_of_reach && is_lost(&facts::node(node));
         for node in nodes.iter().filter(|n| !n.detail.is_empty() && !is_in_findings(n)) {
             lines.push(format!("{}: {}", node.name, node.detail));
         }
@@ -105,7 +107,7 @@ impl Render for StatusReport {
             "oldest_share": health.oldest_share.as_ref().map(|oldest| age::json(oldest, now())),
             "identities": render::identities::json(&health.identities, now()),
             "backups": health.backups.json(),
-            "unchecked": health.unchecked,
+            "unchecked": health.unchecked, "omitted": health.omitted,
             "findings": health.findings.iter().map(Finding::json).collect::<Vec<_>>(),
             "nodes": nodes.iter().map(|n| json!({
                 "node": n.node, "name": n.name, "endpoint": n.endpoint, "provider": n.provider,

@@ -14,12 +14,13 @@ use futures_util::future::join_all;
 use quorate_client::{
     Client, KeyFilter, ListedKey, Operator,
     admin::{
-        Finding, Severity,
+        Finding,
         hint::{self, Hint},
         internal::{cannot_list, key_findings, notice_horizon},
     },
     board::Frozen,
 };
+use quorate_control::{diagnostic::Diagnostic, findings::codes};
 use quorate_quorum::holders::Obstacles;
 use quorate_types::{KeyName, KeyVersion, Millis, Purpose, Scheme, Terms, history::Topic};
 use serde_json::{Value, json};
@@ -236,8 +237,7 @@ impl ListReport {
         }
         let mut found = key_findings(&self.keys, &self.obstacles, now());
         found.extend(self.unproven.iter().flatten().map(|name| {
-            let mend = format!("quorate key show {name}");
-            Finding::new(Severity::Warning, "keys", format!("{name}: {MAY_BE_DELETED}"), mend)
+            Finding::new(Diagnostic::new(&codes::CANCELLATION_UNCONFIRMED).with("key", name))
         }));
         found
     }

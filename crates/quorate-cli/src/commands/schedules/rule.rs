@@ -1,17 +1,12 @@
 //! The cluster's refresh rule, as the reports about keys name it.
 
 use crate::render;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_board::{Section, refresh};
 use quorate_client::{
-    Error, Key, Operator,
+    Key, Operator,
     admin::{Ended, RefreshSchedule},
-    operator::ScheduleScope,
 };
-use quorate_types::{KeyName, Roster};
-
-/// The look-ups that run at once, and the keys that a finding names.
-const AT_ONCE: usize = 8;
+use quorate_types::Roster;
 
 #[derive(Clone, Copy)]
 pub(crate) struct RefreshRule {
@@ -44,23 +39,6 @@ impl RefreshRule {
             None => rule,
         }
     }
-}
-
-/// Returns the names of some keys with a version that no rule can refresh.
-pub(crate) async fn left_out(operator: &Operator) -> Result<Vec<KeyName>, Error> {
-    let (ends, cluster) = (operator.schedule_ends(ScheduleScope::All).await?, operator.cluster());
-    let over =
-        ends.iter().filter(|end| end.is_over).filter_map(|end| Some((&end.key, end.version?)));
-    let reads = over.map(|(name, version)| Box::pin(operator.version_in_force(name, version)));
-    let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffered(AT_ONCE);
-    let mut names = Vec::new();
-    while names.len() < AT_ONCE
-        && let Some(key) = reads.try_next().await?
-    {
-        names.extend(is_used_up(&key, cluster.roster()).then(|| key.name().clone()));
-        names.dedup();
-    }
-    Ok(names)
 }
 
 fn is_used_up(key: &Key, roster: &Roster) -> bool {

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     commands::{
-        check::{CheckLevel, attention},
+        check::{CheckLevel, attention_for},
         schedules::rule::RefreshRule,
     },
     context::Context,
@@ -25,10 +25,11 @@ use quorate_client::{
     admin::{
         Finding, Severity,
         hint::{self, Hint},
-        internal::{about_keys, age, schedule_finding},
+        internal::age,
     },
     operator::ScheduleScope,
 };
+use quorate_control::findings::schedules;
 use quorate_quorum::holders::Obstacles;
 use quorate_types::{Cluster, NodeIndex, Roster, share_age::DatedShare};
 use serde_json::{Value, json};
@@ -118,11 +119,11 @@ impl Upkeep {
     }
 
     fn findings(&self) -> impl Iterator<Item = Finding> {
-        let gaps = self.gaps.as_deref().ok().and_then(schedule_finding);
+        let gaps = self.gaps.as_deref().ok().and_then(schedules::gaps).map(Finding::new);
         let ends = self.ends.iter().flatten().cloned();
-        gaps.into_iter()
-            .chain(ends)
-            .chain(self.oldest().and_then(|oldest| age::finding(oldest, now())))
+        gaps.into_iter().chain(ends).chain(
+            self.oldest().and_then(|oldest| schedules::old_share(oldest, now())).map(Finding::new),
+        )
     }
 }
 
@@ -167,9 +168,8 @@ impl Render for OverviewReport {
     }
 
     fn ends(&self) -> Option<Failure> {
-        let mut found = self.counts.findings();
-        found.extend(self.upkeep.iter().flat_map(Upkeep::findings));
-        attention(&found, self.check)
+        let upkeep = self.upkeep.iter().flat_map(Upkeep::findings).map(|found| found.severity);
+        attention_for(self.counts.severities().chain(upkeep), self.check)
     }
 }
 
@@ -324,22 +324,15 @@ impl Counts {
         format!("{}: {}", count(keys, "key", "keys"), parts.join(", "))
     }
 
-    /// The counts as findings, for `--check`.
-    fn findings(&self) -> Vec<Finding> {
+    /// The severity of each kind of problem that some key has, for `--check`.
+    fn severities(&self) -> impl Iterator<Item = Severity> {
         let groups = [
-            (self.out_of_reach, Severity::Critical, ["is out of reach", "are out of reach"]),
-            (
-                // Keys out of reach also need attention; count them once.
-                self.attention - self.out_of_reach,
-                Severity::Warning,
-                ["needs attention", "need attention"],
-            ),
-            (self.failed, Severity::Warning, ["could not be asked about"; 2]),
+            (self.out_of_reach, Severity::Critical),
+            // Keys out of reach also need attention; count them once.
+            (self.attention - self.out_of_reach, Severity::Warning),
+            (self.failed, Severity::Warning),
         ];
-        let found = groups.into_iter().filter(|(keys, ..)| *keys > 0);
-        found
-            .map(|(keys, severity, [one, several])| about_keys(severity, count(keys, one, several)))
-            .collect()
+        groups.into_iter().filter(|(keys, _)| *keys > 0).map(|(_, severity)| severity)
     }
 }
 

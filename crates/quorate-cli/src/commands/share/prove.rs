@@ -10,8 +10,12 @@ use crate::{
 };
 use quorate_client::{
     FaultKind,
-    admin::{Finding, Severity, hint, internal::about_keys},
+    admin::{Finding, hint},
     custody::{Loss, ShareAudit, Shortfall},
+};
+use quorate_control::{
+    diagnostic::{Advice, Diagnostic, Field},
+    findings::codes,
 };
 use quorate_quorum::holders::{Holders, Obstacles};
 use quorate_types::{Cluster, NodeIndex, Roster};
@@ -56,12 +60,9 @@ impl ProofReport {
         let mut found = findings(self.cluster.roster(), &self.audit, &self.obstacles);
         let unserved = self.short().iter().filter(|(_, holders)| holders.spare() < 0).count();
         if unserved > 0 {
-            let versions = count(unserved, "key version", "key versions");
-            let text =
-                format!("{versions}: fewer nodes prove a share and serve than the threshold");
-            found.insert(0, about_keys(Severity::Critical, text));
+            found.insert(0, Diagnostic::new(&codes::TOO_FEW_PROOFS).with("count", unserved));
         }
-        found
+        Finding::list(found)
     }
 }
 
@@ -126,47 +127,44 @@ fn line(roster: &Roster, key: &Shortfall, holders: &Holders, obstacles: &Obstacl
     )
 }
 
-fn findings(roster: &Roster, audit: &ShareAudit, obstacles: &Obstacles) -> Vec<Finding> {
+fn findings(roster: &Roster, audit: &ShareAudit, obstacles: &Obstacles) -> Vec<Diagnostic> {
+    let about = |code, node: &NodeIndex| {
+        let name = roster.node(*node).map_or(node.to_string(), |entry| entry.name.to_string());
+        Diagnostic::new(code).with("name", name)
+    };
     let mut found = Vec::new();
-    let mut add = |severity, text, mend| found.push(Finding::new(severity, "shares", text, mend));
     for (node, tally) in &audit.nodes {
-        let name = render::nodes(roster, [node]);
         if tally.lost > 0 {
-            let text = format!("{name} has lost {}", count(tally.lost, "share", "shares"));
-            add(Severity::Critical, text, remedy(audit, *node, &name));
+            let loss = about(&codes::SHARES_LOST, node).with("count", tally.lost);
+            found.push(loss.advising(remedy(audit, *node)));
         } else if tally.unproven > 0 && !audit.silent.contains_key(node) {
-            let text = format!("shares of {name} moved during the proof");
-            add(Severity::Notice, text, "quorate share status --prove".into());
+            found.push(about(&codes::PROOF_INTERRUPTED, node));
         }
         if let Some(obstacle) = obstacles.get(node.get().into()).filter(|_| tally.proven > 0) {
-            let text = format!("{name} proves shares, but {}", obstacle.as_str());
-            add(Severity::Warning, text, "quorate cluster status".into());
+            let state = Field::detail(obstacle.as_str());
+            found.push(about(&codes::PROVER_NOT_SERVING, node).with("state", state));
         }
     }
     // A silent node counts even without known shares, since only it may know some keys.
     for (node, fault) in &audit.silent {
-        let reason = match fault.kind {
-            FaultKind::Unimplemented => "its release has no proofs".into(),
-            // The text comes from another party, and must not control the terminal.
-            _ => fault.to_string().replace(char::is_control, " "),
+        let cause = match fault.kind {
+            FaultKind::Unimplemented => Field::detail("its release has no proofs"),
+            _ => Field::detail(fault),
         };
-        let text = format!("{} gave no proof ({reason})", render::nodes(roster, [node]));
-        add(Severity::Warning, text, "quorate cluster status".into());
+        found.push(about(&codes::NO_PROOF, node).with("cause", cause));
     }
     found
 }
 
-fn remedy(audit: &ShareAudit, node: NodeIndex, name: &str) -> String {
+fn remedy(audit: &ShareAudit, node: NodeIndex) -> Advice {
     let has_loss = |loss| audit.shortfalls.iter().any(|key| key.failed.get(&node) == Some(&loss));
     // A node can have losses of several kinds. Advise on the most serious.
     if has_loss(Loss::Damaged) {
-        format!(
-            "it would not start again, so leave it running until quorate cluster replace {name}"
-        )
+        codes::REPLACE_RUNNING
     } else if has_loss(Loss::Departed) {
-        "quorate cluster apply".into()
+        codes::FOLLOW_ROSTER
     } else {
-        "quorate share refresh KEY gives every member a new share".into()
+        codes::SHARES_LOST.advice
     }
 }
 

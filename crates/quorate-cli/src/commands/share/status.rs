@@ -3,7 +3,7 @@
 use super::reach::Reach;
 use crate::{
     commands::{
-        check::{CheckLevel, attention},
+        check::{CheckLevel, attention_for},
         schedules::{coverage::Coverage, rotation::RotationStatus, rule::RefreshRule},
     },
     context::Context,
@@ -19,7 +19,7 @@ use clap::Args;
 use quorate_ceremony::SurveyAnswer;
 use quorate_client::{
     Key, KeyState, Operator,
-    admin::{Finding, Severity, hint, internal::about_keys},
+    admin::{Finding, Severity, hint},
     operator::ScheduleScope,
 };
 use quorate_quorum::holders::Obstacles;
@@ -132,12 +132,10 @@ impl Render for StatusReport {
     }
 
     fn ends(&self) -> Option<Failure> {
-        let mut found: Vec<Finding> = self.versions.iter().filter_map(Status::finding).collect();
-        if self.rotation.as_ref().is_some_and(RotationStatus::waits) {
-            found.push(about_keys(Severity::Warning, "its schedule of versions waits".into()));
-        }
-        found.extend(self.ends.iter().cloned());
-        attention(&found, self.check)
+        let versions = self.versions.iter().filter_map(Status::severity);
+        let waits = self.rotation.as_ref().is_some_and(RotationStatus::waits);
+        let ends = self.ends.iter().map(|end| end.severity);
+        attention_for(versions.chain(waits.then_some(Severity::Warning)).chain(ends), self.check)
     }
 }
 
@@ -244,10 +242,10 @@ impl Status {
         self.reach.holders.missing().next().is_none()
     }
 
-    /// The finding for this version, if it needs attention.
-    fn finding(&self) -> Option<Finding> {
+    /// The severity of this version's problem, if it has one.
+    fn severity(&self) -> Option<Severity> {
         let severity = if self.spare() < 0 { Severity::Critical } else { Severity::Warning };
-        self.needs_attention().then(|| about_keys(severity, self.title()))
+        self.needs_attention().then_some(severity)
     }
 
     pub(super) fn title(&self) -> String {

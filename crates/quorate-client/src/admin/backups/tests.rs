@@ -2,13 +2,12 @@
 
 use super::Backups;
 use crate::{
-    admin::findings::{
-        Severity,
-        backups::{findings, missed_recovery},
-    },
+    admin::{self, Severity, findings::facts},
     network::api::{BackupStatus, KeySummary, ListedKey},
 };
+use quorate_control::{findings::nodes::missed_recovery, snapshot::Snapshot};
 use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_quorum::holders::Obstacles;
 use quorate_recovery::{
     Authored, BackupOrder, Coverage, Decree, Decreed, Finding, Generation, Note, Register, Seed,
     SignedDecree, VerifiedDecree, recovery_between,
@@ -173,6 +172,20 @@ impl Scene {
             assert!(finding.severity == *severity && finding.text.starts_with(text), "{finding:?}");
         }
     }
+}
+
+fn findings(
+    backups: &Backups,
+    cluster: &Cluster,
+    keys: &[ListedKey],
+    now: Millis,
+) -> Vec<admin::Finding> {
+    let mut snapshot = Snapshot::unobserved(cluster.clone().into(), now);
+    backups.describe(&mut snapshot);
+    snapshot.health.keys = Ok(facts::keys(keys, &Obstacles::NONE));
+    let mut found = admin::Finding::list(quorate_control::findings::findings(&snapshot));
+    found.retain(|finding| ["backups", "recovery"].contains(&finding.about));
+    found
 }
 
 fn identity(n: u8) -> IdentityKey {
@@ -341,9 +354,9 @@ fn failed_check_names_the_dealer() {
     Scene::new().start(&APART, "*").note(&[1], &bad).finds(
         NOW,
         &[
-            (Severity::Notice, "the backup has good checks from 0 of the 2"),
             (Severity::Warning, "custodian dave reports too few good values"),
             (Severity::Warning, "custodian dave reports wrong values from node-4"),
+            (Severity::Notice, "the backup has good checks from 0 of the 2"),
         ],
     );
 }
@@ -372,7 +385,7 @@ fn recovery_asks_only_for_new_seeds() {
     (1..=5).for_each(|n| scene.register(n).obeys = None);
     scene.finds(NOW, &[(Severity::Warning, "backups are paused since a recovery")]);
     let found = findings(&scene.backups, &scene.cluster, &[], NOW);
-    assert!(found[0].mend.ends_with("quorate backup start"));
+    assert!(found[0].mend.ends_with("quorate backup start --threshold K --custodian CARD"));
     assert!(missed_recovery(&scene.cluster, 1).is_some());
     assert!(missed_recovery(&scene.cluster, 2).is_none());
 }

@@ -1,8 +1,6 @@
-//! The finding about the oldest share. The longer an epoch lasts, the more time a thief has to
-//! collect `t` of its shares.
+//! The age of the oldest share, for reports.
 
-use super::{Finding, Severity};
-use crate::{error::Error, operator::Operator, timing};
+use crate::{error::Error, operator::Operator};
 use quorate_quorum::holders::Obstacles;
 use quorate_rpc::FaultKind;
 use quorate_types::{Millis, share_age::DatedShare};
@@ -31,28 +29,6 @@ pub async fn fetch(
         }
         result => result,
     }
-}
-
-/// Reports the oldest share if it is beyond a limit.
-#[must_use]
-pub fn finding(oldest: &DatedShare, now: Millis) -> Option<Finding> {
-    let days = days(oldest, now);
-    let limits = [
-        (timing::SHARE_WARNING_DAYS, Severity::Warning),
-        (timing::SHARE_NOTICE_DAYS, Severity::Notice),
-    ];
-    let (limit, severity) = limits.into_iter().find(|(limit, _)| days > *limit)?;
-    let key = match oldest.share.version.get() {
-        1 => oldest.share.key.to_string(),
-        version => format!("{} version {version}", oldest.share.key),
-    };
-    Some(Finding {
-        severity,
-        about: "shares",
-        text: format!("the oldest share, of key {key}, is {days} days old (limit: {limit})"),
-        mend: "quorate share refresh --all; refresh_every in the cluster's file keeps shares young"
-            .into(),
-    })
 }
 
 /// Describes the oldest share for programs.

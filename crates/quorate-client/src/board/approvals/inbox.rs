@@ -1,18 +1,16 @@
-//! Uses as entries of their approvers' inboxes, and the findings about rules.
+//! Uses as entries of their approvers' inboxes.
 
 use crate::{
-    admin::{Finding, Severity},
-    board::{ApprovalRule, Papers, Pending, Stage, replacing_command},
+    board::{Papers, Pending, Stage},
     error::Error,
     operator::Operator,
 };
 use quorate_board::{
     Notice, Posting, Sheet, SignedPosting,
-    approvals::{Approver, Rejection, Use, binding_of, rejection_of},
+    approvals::{Rejection, Use, binding_of, rejection_of},
     notice::Remark,
 };
-use quorate_crypto::{PublicKey, hash::Label};
-use quorate_types::{Grantee, KeyName, NodeIndex};
+use quorate_crypto::hash::Label;
 
 impl Pending {
     /// Returns whether it asks approvers for a single use of a key. Its requester makes the use, and
@@ -78,74 +76,4 @@ impl Operator {
         pending.note_rejection(&rejection);
         Ok(pending)
     }
-
-    /// Returns the findings about rules that some nodes lack, or that nobody can meet.
-    pub(crate) async fn approval_findings(&self) -> Vec<Finding> {
-        // Other findings report an outage.
-        let rules = self.client().approval_rules(None).await.unwrap_or_default();
-        if rules.is_empty() {
-            return Vec::new();
-        }
-        let (cluster, clients) = (self.cluster(), self.known_clients().await.unwrap_or_default());
-        let is_revoked = |key: &PublicKey| clients.iter().any(|c| c.client == *key && c.revoked);
-        let is_present = |approver: &&Approver| {
-            !is_revoked(&approver.key)
-                && (!approver.is_operator || cluster.roster().is_operator(&approver.key))
-        };
-        let mut findings = Vec::new();
-        for rule in &rules {
-            let mut warn = |text, mend| {
-                findings.push(Finding::new(Severity::Warning, "approvals", text, mend))
-            };
-            let key = &rule.key;
-            if !rule.lacking.is_empty() {
-                let nodes: Vec<String> = rule.lacking.iter().map(NodeIndex::to_string).collect();
-                warn(
-                    format!("key {key} demands approvals, but not at node {}", nodes.join(", ")),
-                    "upgrade those nodes, and run a coordinator, which brings them the rule"
-                        .to_owned(),
-                );
-            }
-            if let Some(Grantee::Client { client, name }) = &rule.grantee
-                && is_revoked(client)
-            {
-                // The rule needs no approvers any more, but reports still show it under this name.
-                let successor =
-                    clients.iter().find(|c| !c.revoked && c.name.as_ref() == Some(name));
-                let is_free = successor.is_some_and(|c| !is_covered(&rules, key, c.client));
-                if is_free && !rule.is_replaced {
-                    warn(
-                        format!(
-                            "key {key} demands approvals of a revoked client {name}, and not of today's"
-                        ),
-                        format!(
-                            "{}; if that is meant, quorate key require-approval {key} --client {client} --none",
-                            replacing_command(&rule.rule)
-                        ),
-                    );
-                }
-                continue;
-            }
-            let left = rule.rule.approvers.iter().filter(is_present).count();
-            if left < rule.needed && !rule.is_replaced {
-                warn(
-                    format!(
-                        "key {key} needs {} approvals, and {left} approvers are left",
-                        rule.needed
-                    ),
-                    replacing_command(&rule.rule),
-                );
-            }
-        }
-        findings
-    }
-}
-
-/// Returns whether a key has a rule about everybody, or about this client.
-fn is_covered(rules: &[ApprovalRule], key: &KeyName, party: PublicKey) -> bool {
-    rules.iter().filter(|rule| rule.key == *key).any(|rule| match &rule.grantee {
-        None => true,
-        Some(Grantee::Client { client, .. }) => *client == party,
-        Some(Grantee::Group(_)) => false,
-    })
 }

@@ -2,11 +2,10 @@
 
 use super::{
     CoolingOff, Waiting,
-    findings::{MAX_NAMED, list},
     redraft::{carry_over, has_change, value_before},
 };
 use crate::{
-    admin::{Admin, AdminError, Finding, Severity},
+    admin::{Admin, AdminError},
     network::api::ListedKey,
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -14,6 +13,7 @@ use quorate_board::{
     Notice,
     cooling::{Announcement, Stage},
 };
+use quorate_control::snapshot::health::{Dropped, Fate};
 use quorate_types::{
     Action, Format, Order, Roster, Terms, VerifiedOrder, authority::Lineage, history::Topic,
     schedule::is_same_place,
@@ -74,41 +74,27 @@ impl Admin<'_> {
         Ok((!is_made).then(|| dropped.clone()))
     }
 
-    /// Returns a finding for each dropped order, and for each whose ceremony has not finished.
-    pub(crate) async fn dropped_findings(
+    /// Returns the dropped orders, and those whose ceremony has not finished.
+    pub(crate) async fn not_carried_out(
         &self,
         state: &CoolingOff,
         keys: &[ListedKey],
-    ) -> Result<Vec<Finding>, AdminError> {
-        let warning = |text, mend| Finding::new(Severity::Warning, "dropped", text, mend);
+    ) -> Result<Vec<Dropped>, AdminError> {
         let mut found = Vec::new();
         for dropped in self.dropped_orders(state).await? {
             let key = dropped.announced().and_then(|order| listed(&order, keys));
             if key.is_none_or(|key| !key.is_destroyed()) {
-                let (again, id) = (command(&dropped), dropped.order.short());
-                let mend = format!("{again}; if it is no longer meant, quorate order veto {id}");
-                found.push(warning(dropped.line(), mend));
+                let is_over = dropped.posting.iter().any(|p| p.posting().expires_at < self.now());
+                let fate = if is_over { Fate::Expired } else { Fate::Overtaken };
+                found.push(Dropped { order: dropped.facts(), fate });
             }
         }
         for passed in state.orders.iter().filter(|waiting| waiting.stage == Stage::Passed) {
             let Some(order) = passed.announced().filter(|o| lacks_epoch(o, keys)) else { continue };
-            let (id, title) = (passed.order.short(), &passed.title);
-            let text =
-                format!("order {id} ({title}) has waited, and its ceremony has not finished");
             let can_resume = self.now() <= order.expires_at
                 && order.roster_hash == self.operator.cluster().roster_hash()
                 && !passed.needs_operator;
-            let resume = if can_resume {
-                format!("quorate order resume {id}; or else ")
-            } else {
-                String::new()
-            };
-            found.push(warning(text, resume + &command(passed)));
-        }
-        if found.len() > MAX_NAMED {
-            let text = format!("{} more orders were not carried out", found.len() - MAX_NAMED);
-            found.truncate(MAX_NAMED);
-            found.push(warning(text, "quorate order waiting --all".into()));
+            found.push(Dropped { order: passed.facts(), fate: Fate::Interrupted { can_resume } });
         }
         Ok(found)
     }
@@ -198,37 +184,4 @@ fn lacks_epoch(order: &Order, keys: &[ListedKey]) -> bool {
     let older = key.older.iter().map(|older| (older.version, older.epoch));
     let mut epochs = older.chain([(key.version, key.epoch)]);
     epochs.any(|(of, epoch)| of == version && (1..terms.first_number).contains(&epoch))
-}
-
-/// Returns the command that makes an order again.
-fn command(waiting: &Waiting) -> String {
-    let id = waiting.order.short();
-    let verb = match waiting.announced().map(|order| order.action) {
-        Some(action) if action.revises().is_some() => return format!("quorate order again {id}"),
-        Some(Action::Reshare(to)) => {
-            let nodes = list(to.committee.members().iter().map(|member| &member.index));
-            let risks = [
-                (to.acknowledge_fragile, " --acknowledge-fragile"),
-                (to.danger_concentrated, " --danger-concentrated"),
-            ];
-            return format!(
-                "quorate share reshare {} --committee {} --threshold {}{}",
-                to.name,
-                nodes.replace(' ', ""),
-                to.committee.threshold(),
-                risks.map(|(is_taken, flag)| if is_taken { flag } else { "" }).concat()
-            );
-        }
-        Some(Action::CreateKey(new)) if new.version.get() == 1 => {
-            format!("key create {}", new.name)
-        }
-        Some(Action::CreateKey(new)) => format!("key rotate {}", new.name),
-        Some(Action::ImportKey(import)) => format!("key import {}", import.create.name),
-        Some(Action::RotateKey(rotate)) => format!("key schedule-rotation {}", rotate.name()),
-        Some(Action::ExportKey(export)) => format!("key export {}", export.name),
-        Some(_) => "order resolve".into(),
-        None if is_backup(waiting) => "backup".into(),
-        None => "cluster".into(),
-    };
-    format!("repeat its quorate {verb} command, as quorate order waiting --all describes it")
 }

@@ -1,91 +1,52 @@
-//! Words what waits, and what needs attention about it.
+//! Describes what waits, for people and for the rules.
 
 use super::{CoolingOff, Waiting};
-use crate::{
-    admin::{Finding, Severity},
-    timing::now,
-};
+use crate::{admin::Finding, timing::now};
 use quorate_board::{
     Notice,
     cooling::{Announcement, Stage},
 };
-use quorate_types::{Action, Format, NodeIndex, Order};
-
-/// The most waiting orders with a finding of their own.
-pub(super) const MAX_NAMED: usize = 8;
+use quorate_control::{
+    decision::Decision,
+    findings::orders,
+    snapshot::health::{Announced, Cooling},
+};
+use quorate_types::{Action, Format, Order};
 
 impl CoolingOff {
     /// Returns a finding for what waits, and for each gap in the rules' protection.
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
-        let warning =
-            |text, mend: &str| Finding::new(Severity::Warning, "cooling-off", text, mend.into());
-        let open: Vec<&Waiting> = self.orders.iter().filter(|order| order.is_open()).collect();
-        let mut found: Vec<Finding> =
-            open.iter().take(MAX_NAMED).map(|o| self.finding(o)).collect();
-        if open.len() > MAX_NAMED {
-            let text = format!("{} more orders wait", open.len() - MAX_NAMED);
-            found.push(warning(text, "quorate order waiting; quorate order veto --all stops them"));
-        }
-        for veto in self.vetoes.iter().filter(|veto| veto.order.is_none()) {
-            let text = format!(
-                "{} vetoes all that widens access, until {} ({})",
-                veto.by, veto.until, veto.reason
-            );
-            found.push(warning(text, "that operator ends it with quorate order veto --end"));
-        }
-        for rule in self.rules.iter().filter(|rule| rule.nodes.len() < self.nodes.len()) {
-            let of = rule.key.as_ref().map_or("the cluster".into(), |key| format!("key {key}"));
-            let text =
-                format!("only node {} enforces this cooling-off of {of}", list(rule.nodes.iter()));
-            found.push(warning(
-                text,
-                "quorate cooling-off show; --direct spreads it without a coordinator",
-            ));
-        }
-        if !self.hybrid.enforced_by.is_empty() && !self.hybrid.lacking.is_empty() {
-            let nodes = list(self.hybrid.lacking.iter());
-            let text = format!("hybrid keys are required, but not at node {nodes}");
-            found.push(warning(text, "run a coordinator, which spreads the rule and its end"));
-        }
-        if !self.rules.is_empty() && !self.silent.is_empty() {
-            let nodes = list(self.silent.iter().map(|missing| &missing.node.index));
-            let text = format!("node {nodes} does not say what waits there, and may miss a veto");
-            found.push(warning(text, "quorate --direct order waiting"));
-        }
-        found
+        Finding::list(orders::waiting(&self.facts()))
     }
 
-    fn finding(&self, order: &Waiting) -> Finding {
-        let id = order.order.short();
-        let is_vetoed = order.stages.values().any(|stage| *stage == Stage::Vetoed);
-        let mut text = order.line();
-        if is_vetoed {
-            let open =
-                order.stages.iter().filter(|(_, s)| matches!(s, Stage::Waits(_) | Stage::Due));
-            text += &format!(
-                ", and its veto has not reached node {}",
-                list(open.map(|(node, _)| node))
-            );
-        } else if order.stages.len() < self.nodes.len() {
-            text += &format!(", at node {} only", list(order.stages.keys()));
+    pub(crate) fn facts(&self) -> Cooling {
+        let vetoes = self.vetoes.iter().filter(|veto| veto.order.is_none());
+        let is_hybrid = !self.hybrid.enforced_by.is_empty();
+        Cooling {
+            orders: self.orders.iter().filter(|o| o.is_open()).map(Waiting::facts).collect(),
+            vetoes: vetoes.map(|veto| (veto.by.clone(), veto.until, veto.reason.clone())).collect(),
+            rules: self.rules.iter().map(|rule| (rule.key.clone(), rule.nodes.clone())).collect(),
+            not_hybrid: if is_hybrid { self.hybrid.lacking.clone() } else { Vec::new() },
+            answered: self.nodes.len(),
+            silent: self.silent.iter().map(|missing| missing.node.index).collect(),
         }
-        let mut mend =
-            format!("read it with quorate order waiting; quorate order veto {id} stops it");
-        if order.needs_operator && order.stage == Stage::Due {
-            mend += &format!(", and quorate order resume {id} submits it");
-        }
-        let is_hidden = is_vetoed || order.posting.is_none();
-        Finding::new(
-            if is_hidden { Severity::Critical } else { Severity::Warning },
-            "cooling-off",
-            text,
-            mend,
-        )
     }
 }
 
 impl Waiting {
+    pub(super) fn facts(&self) -> Announced {
+        let decision = self.posting.as_deref().and_then(Decision::from_posting);
+        Announced {
+            order: self.order,
+            title: self.title.clone(),
+            content: decision.map(|decision| decision.value),
+            stages: self.stages.clone(),
+            due_at: self.due_at,
+            needs_operator: self.needs_operator,
+        }
+    }
+
     /// Returns the order and its stage in a sentence.
     #[must_use]
     pub fn line(&self) -> String {
@@ -101,10 +62,6 @@ impl Waiting {
         };
         format!("order {} ({}) {stage}", self.order.short(), self.title)
     }
-}
-
-pub(super) fn list<'a>(nodes: impl Iterator<Item = &'a NodeIndex>) -> String {
-    nodes.map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns a title, and whether only an operator can submit what the notice announces.

@@ -1,75 +1,47 @@
-//! What the status says about the inbox.
+//! Describes the inbox for the rules.
 
 use super::PendingOrders;
 use crate::{
-    admin::{Finding, Severity},
+    admin::Finding,
     board::{Papers, Pending, Stage},
 };
 use quorate_board::Notice;
+use quorate_control::{
+    findings::orders,
+    snapshot::health::{Progress, Restriction, Unfinished},
+};
 use quorate_types::{Action, Cluster, Format, Order, Roster, authority::proof::stated_effect};
 
-/// The most withdrawals with a finding of their own.
-const MAX_NAMED: usize = 8;
-
 impl PendingOrders {
-    /// Counts the unfinished orders, after [`Self::withdrawals`].
-    pub(super) fn findings(&self, cluster: &Cluster) -> Vec<Finding> {
-        let finding = |stage: Stage, state: &str| {
-            let found: Vec<_> = self.orders.iter().filter(|p| p.stage == stage).collect();
-            let (text, mend) = match found[..] {
-                [] => return None,
-                [one] => {
-                    let approve = || format!("quorate order approve {}", one.short_id());
-                    ("1 order is".into(), one.renewal_advice(cluster).unwrap_or_else(approve))
-                }
-                _ => {
-                    let renewal = found.iter().find_map(|p| p.renewal_advice(cluster));
-                    let renewal = renewal.map(|advice| format!("; for the renewal, {advice}"));
-                    let mend = format!("quorate order pending{}", renewal.unwrap_or_default());
-                    (format!("{} orders are", found.len()), mend)
-                }
-            };
-            Some(Finding::new(Severity::Notice, "pending", format!("{text} {state}"), mend))
-        };
-        let mut found = self.withdrawals(cluster);
-        found.extend(finding(Stage::Ready, "signed and not carried out"));
-        found.extend(finding(Stage::Open, "waiting for signatures"));
-        found
-    }
-
     /// Returns a finding for each of the first unfinished orders that take something away, since its
     /// author may believe that it is done.
     #[must_use]
     pub fn withdrawals(&self, cluster: &Cluster) -> Vec<Finding> {
-        let finding = |pending: &Pending| {
-            let ((what, freeze), id) = (withdrawal(pending, cluster)?, pending.short_id());
-            let (state, mut mend) = match pending.stage {
-                Stage::Open | Stage::Ready => {
-                    ("is not in effect yet", format!("quorate order approve {id}"))
-                }
-                // Any other order or roster may have come first, and left the access as it was.
-                Stage::Stale(_) => (
-                    "is stale",
-                    format!(
-                        "make it again if it is needed; its author runs quorate order reject {id} \
-                         --reason TEXT"
-                    ),
-                ),
-                _ => return None,
-            };
-            mend.extend(freeze.map(|target| {
-                format!("; until then one operator can run quorate freeze {target} --reason TEXT")
-            }));
-            let text = format!("order {id} {what}, and {state}");
-            Some(Finding::new(Severity::Warning, "pending", text, mend))
+        Finding::list(orders::restrictions(&self.facts(cluster)))
+    }
+
+    pub(crate) fn facts(&self, cluster: &Cluster) -> Vec<Unfinished> {
+        let unfinished = |pending: &Pending| {
+            Some(Unfinished {
+                id: pending.id,
+                progress: match pending.stage {
+                    Stage::Open => Progress::Unsigned,
+                    Stage::Ready => Progress::Signed,
+                    Stage::Stale(_) => Progress::Stale,
+                    _ => return None,
+                },
+                is_plan: matches!(pending.papers, Papers::Plan(_)),
+                is_vetoed: pending.is_vetoed,
+                restriction: withdrawal(pending, cluster),
+                renews: pending.renews(cluster),
+            })
         };
-        self.orders.iter().filter_map(finding).take(MAX_NAMED).collect()
+        self.orders.iter().filter_map(unfinished).collect()
     }
 }
 
-/// Returns what an entry takes away, and the arguments of a freeze that bridges the time.
-fn withdrawal(pending: &Pending, cluster: &Cluster) -> Option<(String, Option<String>)> {
-    let what = match &pending.papers {
+fn withdrawal(pending: &Pending, cluster: &Cluster) -> Option<Restriction> {
+    let effect = match &pending.papers {
         Papers::Orders(_) | Papers::Plan(_) => {
             return pending.orders().iter().find_map(|order| withdrawn_by(order, pending));
         }
@@ -90,23 +62,24 @@ fn withdrawal(pending: &Pending, cluster: &Cluster) -> Option<(String, Option<St
             _ => return None,
         },
     };
-    Some((what, None))
+    Some(Restriction { effect, freeze: None })
 }
 
-fn withdrawn_by(order: &Order, pending: &Pending) -> Option<(String, Option<String>)> {
-    Some(match &order.action {
+fn withdrawn_by(order: &Order, pending: &Pending) -> Option<Restriction> {
+    let (effect, freeze) = match &order.action {
         _ if !stated_effect(order).withdraws => return None,
         // The end of a schedule takes no access away.
         Action::RotateKey(_) => return None,
         Action::RevokeClient { client } => {
             let name = pending.revoked.get(client);
             let whom = name.map_or("a client".into(), |name| format!("client {name}"));
-            (format!("revokes {whom}"), Some(format!("client {client}")))
+            (format!("revokes {whom}"), Some(("client", client.to_string())))
         }
         Action::SetGroup(group) => (format!("withdraws membership of group {}", group.name), None),
         action => {
             let key = action.key()?;
-            (format!("withdraws access to key {key}"), Some(format!("key {key}")))
+            (format!("withdraws access to key {key}"), Some(("key", key.to_string())))
         }
-    })
+    };
+    Some(Restriction { effect, freeze })
 }

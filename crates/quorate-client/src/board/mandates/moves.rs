@@ -3,13 +3,15 @@
 use super::{MandateStage, MandateStatus, giving_command, highest};
 use crate::{
     admin::{
-        Admin, AdminError, Change, Finding, NewShares, Severity,
+        Admin, AdminError, Change, NewShares,
         internal::{committee, hybrid_committee, receipts},
     },
     board::{CoolingStage, Inbox, Stage},
+    error::Error,
     network::api::ListedKey,
 };
 use quorate_board::Notice;
+use quorate_control::snapshot::health::Misplaced;
 use quorate_types::{
     Committee, Hash, KeyName, Millis, NodeIndex, Roster,
     mandate::{Mandate, Seat},
@@ -125,37 +127,25 @@ impl Admin<'_> {
         &self,
         status: &MandateStatus,
         keys: &[ListedKey],
-    ) -> Option<Finding> {
-        let mandate = in_force(status)?;
+    ) -> Result<Option<Misplaced>, Error> {
+        let Some(mandate) = in_force(status) else { return Ok(None) };
         for (name, seat) in elsewhere(mandate, keys) {
-            // Other findings report a key that cannot be read.
-            let versions = self.operator.versions_in_force(&name).await.unwrap_or_default();
+            let versions = self.operator.versions_in_force(&name).await?;
             let made = versions.iter().rev().find(|key| key.verified().order().is_mandated());
             let Some((made, newest)) = made.zip(versions.last()) else { continue };
             let (prefix, now) = (&mandate.prefix, &newest.public().committee);
             if undoes([&made.ordered().committee, now], seat) {
-                let nodes: Vec<String> = now.indices().map(|node| node.to_string()).collect();
-                let text = format!(
-                    "mandate for {prefix}: {name} has moved, and nodes refuse what would undo that"
-                );
-                let place =
-                    format!(" --committee {} --threshold {}", nodes.join(","), now.threshold());
-                let mend = giving_command(prefix, &mandate.holder, mandate.quota, &place);
-                return Some(Finding::new(Severity::Warning, "mandates", text, mend));
+                let (prefix, committee) = (prefix.clone(), now.clone());
+                return Ok(Some(Misplaced::Mandate { prefix, key: name, committee }));
             }
         }
-        None
+        Ok(None)
     }
 }
 
 impl MandateStatus {
     fn nodes(&self) -> BTreeSet<NodeIndex> {
         self.committees.iter().flat_map(|committee| committee.indices()).collect()
-    }
-
-    /// Returns the prefix and the nodes on which the holder can place keys today.
-    pub(crate) fn reach(&self) -> Option<(&str, BTreeSet<NodeIndex>)> {
-        (self.stage == MandateStage::InForce).then(|| (self.prefix.as_str(), self.nodes()))
     }
 }
 

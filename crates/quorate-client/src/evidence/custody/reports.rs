@@ -11,6 +11,7 @@ use quorate_types::{
     Attested, Format, NodeIndex,
     share_age::{AgeQuery, AgeReport, DatedShare},
 };
+use quorate_witness::order_forks::{ForkQuery, ForkReport};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
 
@@ -27,6 +28,16 @@ impl Operator {
         let reports = self.signed_reports::<AgeReport>(&question, nodes).await?;
         // Each share has several holders, so a node that fails hides none.
         Ok(reports.into_values().filter_map(|report| report.body.0).min_by_key(|dated| dated.since))
+    }
+
+    /// Returns the forks that each of these nodes reports under its signature.
+    pub(crate) async fn open_forks(
+        &self,
+        nodes: &[NodeIndex],
+    ) -> Result<BTreeMap<NodeIndex, ForkReport>, Error> {
+        let question = ForkQuery { nonce: rand::random() }.to_bytes();
+        let reports = self.signed_reports::<ForkReport>(&question, nodes).await?;
+        Ok(reports.into_iter().map(|(node, report)| (node, report.body)).collect())
     }
 
     /// Returns the answers that these nodes sign to a question with a nonce. Fails if there is none.

@@ -43,7 +43,7 @@ impl Relays {
             tracing::debug!(%error, "cannot adopt a newer roster");
         }
         let cluster = operator.cluster();
-        if !cluster.roster().is_operator(&operator.identity().public()) {
+        if !operator.reads_all() {
             return Err(Error::party(
                 "the cluster",
                 Fault::denied("witnesses are shown to operators"),

@@ -2,7 +2,11 @@
 
 use super::{Event, Severity};
 use crate::{io::output::joined, render::uses, time};
-use quorate_client::{admin::internal::end_findings, operator::ScheduleEnd};
+use quorate_client::{
+    admin::{Finding, internal::facts::schedule_ends},
+    operator::ScheduleEnd,
+};
+use quorate_control::findings::schedules;
 use quorate_types::Cluster;
 use serde_json::{Map, Value, json};
 
@@ -18,7 +22,10 @@ impl Event {
     pub(crate) fn from_schedule(end: &ScheduleEnd, cluster: &Cluster) -> Self {
         let class = if end.is_over { "schedule_run_out" } else { "schedule_ending" };
         let line: String =
-            end_findings(std::slice::from_ref(end)).iter().map(|found| found.line()).collect();
+            Finding::list(schedules::ends(&schedule_ends(std::slice::from_ref(end))))
+                .iter()
+                .map(|found| found.line())
+                .collect();
         let fields = json!({
             "cluster": cluster.fingerprint().to_string(), "order": end.order.to_string(),
             "key": end.key.as_str(), "version": end.version.map(|version| version.get()),

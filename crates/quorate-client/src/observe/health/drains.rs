@@ -4,29 +4,28 @@
 //! A drain leaves no record but its moves. So this looks for a node that a version has left, and that
 //! holds only versions which are newer than that order.
 
-use super::{Finding, Severity, keys::finding, short_list};
 use crate::{key::Key, network::api::ListedKey, operator::Operator};
 use futures_util::future::join_all;
-use quorate_types::{KeyName, KeyVersion, Millis, NodeEntry, NodeIndex};
-use std::collections::BTreeSet;
+use quorate_control::{
+    findings::rules::mandates_on,
+    snapshot::{Snapshot, health::Misplaced},
+};
+use quorate_types::{KeyName, KeyVersion, Millis, NodeEntry};
 
 /// The most versions on other nodes that are read to find a move off one node.
 const MAX_MOVED: usize = 4;
 /// The most versions on one node that are read. The first one that is older ends the search.
 const MAX_HELD: usize = 64;
 
-/// `mandates` has the prefix and the nodes of each one in force.
-pub(crate) async fn findings(
+pub(super) async fn search(
     operator: &Operator,
+    snapshot: &Snapshot,
     keys: &[ListedKey],
-    mandates: &[(&str, BTreeSet<NodeIndex>)],
-) -> Vec<Finding> {
-    let cluster = operator.cluster();
+) -> Vec<Misplaced> {
     let mut searches = Vec::new();
-    for node in &cluster.roster().nodes {
-        let naming = mandates.iter().filter(|(_, nodes)| nodes.contains(&node.index));
-        let prefixes: Vec<&str> = naming.map(|(prefix, _)| *prefix).collect();
-        searches.push(missed(operator, node, keys, prefixes));
+    for node in &snapshot.roster.nodes {
+        let is_in_mandate = mandates_on(snapshot, node.index).next().is_some();
+        searches.push(missed(operator, node, keys, is_in_mandate));
     }
     join_all(searches).await.into_iter().flatten().collect()
 }
@@ -36,11 +35,11 @@ async fn missed(
     operator: &Operator,
     node: &NodeEntry,
     keys: &[ListedKey],
-    prefixes: Vec<&str>,
-) -> Option<Finding> {
+    is_in_mandate: bool,
+) -> Option<Misplaced> {
     let (held, mut elsewhere) = versions(keys, node.index.get().into());
     // A version in its first epoch has never moved.
-    elsewhere.retain(|version| version.epoch > 1 && !(held.is_empty() && prefixes.is_empty()));
+    elsewhere.retain(|version| version.epoch > 1 && (is_in_mandate || !held.is_empty()));
     elsewhere.truncate(MAX_MOVED);
     let mut life = None;
     for version in &elsewhere {
@@ -61,17 +60,11 @@ async fn missed(
         }
         is_meanwhile |= made <= expires;
     }
-    let mut names: Vec<&str> = held.iter().map(|version| version.key).collect();
-    names.dedup();
-    let problem = format!("made on {} after other keys were ordered off it", node.name);
-    let mend = format!("quorate share drain {}, if that node is to hold nothing", node.index.get());
     if held.is_empty() {
-        let (prefixes, name) = (short_list(&prefixes), &node.name);
-        let text = format!("keys were ordered off {name}, but the mandate for {prefixes} names it");
-        return Some(Finding::new(Severity::Notice, "drain", text, mend));
+        return Some(Misplaced::Drained(node.index));
     }
-    let found = finding(&names, Severity::Notice, problem, mend).filter(|_| is_meanwhile)?;
-    Some(Finding { about: "drain", ..found })
+    let keys = held.iter().map(|version| version.key.to_owned()).collect();
+    is_meanwhile.then_some(Misplaced::Keys { node: node.index, keys })
 }
 
 /// A version as a coordinator lists it.

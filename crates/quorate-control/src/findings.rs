@@ -1,0 +1,192 @@
+//! The safety rules, as pure functions from a snapshot to diagnostics.
+//!
+//! [`findings`] is what `cluster status` and the console report. [`examine`] adds the safeguards and
+//! the missing evidence for `doctor`, and [`added`] applies both to a prediction. A rule reads only
+//! known parts; [`unknown`] reports the others. Commands about one subject call its rules directly.
+
+pub mod backups;
+pub mod codes;
+mod custodians;
+mod doctor;
+pub mod keys;
+pub mod nodes;
+pub mod orders;
+pub mod renewals;
+pub mod rules;
+mod safeguards;
+pub mod schedules;
+
+pub use self::{
+    doctor::{Examination, Verdict, examine, unknown},
+    safeguards::{Routine, Safeguard},
+};
+use crate::{
+    diagnostic::{Advice, Code, Diagnostic, Field},
+    snapshot::{
+        Known, Snapshot,
+        health::{Health, KeyHealth},
+    },
+};
+use quorate_types::{Millis, NodeIndex, Roster};
+use std::cmp::Reverse;
+
+/// Returns the problems and single points of failure, the most severe first.
+#[must_use]
+pub fn findings(snapshot: &Snapshot) -> Vec<Diagnostic> {
+    let keys = keys::inventory(snapshot);
+    finish(problems(snapshot, &keys), snapshot, &keys)
+}
+
+/// Returns the findings that a predicted snapshot has, and the present one lacks.
+#[must_use]
+pub fn added(before: &Snapshot, after: &Snapshot) -> Vec<Diagnostic> {
+    let [before, after] = [before, after].map(|snapshot| {
+        // Nothing predicts how nodes will run, so both are judged by their orders alone.
+        let snapshot = Snapshot { health: Health::default(), ..snapshot.clone() };
+        let keys = keys::inventory(&snapshot);
+        let mut found = problems(&snapshot, &keys);
+        found.extend(backups::coverage(&snapshot, &keys));
+        found.extend(schedules::stranded(&snapshot));
+        found
+    });
+    // The changes themselves say as much.
+    let evident = [&codes::KEY_DEGRADED, &codes::DELETION_SCHEDULED];
+    let news = after.into_iter().filter(|found| !evident.iter().any(|code| found.is(code)));
+    ranked(news.filter_map(|found| before.iter().try_fold(found, without)).collect())
+}
+
+/// Returns the findings that need only a roster, and the lists of nodes, keys and schedules.
+#[must_use]
+pub fn availability(
+    roster: &Roster,
+    health: &Health,
+    keys: &[KeyHealth],
+    now: Millis,
+) -> Vec<Diagnostic> {
+    let mut found = nodes::single_points(roster);
+    found.extend(nodes::silent_coordinators(roster, known(&health.silent_coordinators)));
+    found.extend(nodes::lost(health, keys));
+    found.extend(keys::shares(keys, known(&health.nodes), true));
+    found.extend(keys::access(keys, now));
+    found.extend(schedules::gaps(known(&health.schedule_gaps)));
+    found.extend(schedules::overdue(known(&health.nodes)));
+    ranked(found)
+}
+
+/// Puts the most severe findings first. Equally severe ones keep their sequence.
+#[must_use]
+pub fn ranked(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    found.sort_by_key(|finding| Reverse(finding.severity));
+    found
+}
+
+fn problems(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
+    let Snapshot { roster, health, now, .. } = snapshot;
+    let mut found = availability(roster, health, keys, *now);
+    found.extend(keys::forks(snapshot));
+    found.extend(keys::without_canaries(snapshot, keys));
+    found.extend(nodes::canaries(roster, known(&health.canaries)));
+    found.extend(schedules::ends(known(&health.schedule_ends)));
+    found.extend(schedules::refused(snapshot));
+    found.extend(orders::freezes(known(&health.freezes)));
+    found.extend(rules::mandates(snapshot));
+    found.extend(rules::misplaced(snapshot));
+    found.extend(orders::dropped(known(&health.dropped)));
+    found.extend(rules::approvals(snapshot));
+    found.extend(health.cooling.iter().flat_map(orders::waiting));
+    let ecdsa = keys.iter().filter(|key| key.allows_first_engine);
+    found.extend(keys::first_engine(&snapshot.cluster, ecdsa.map(|key| &key.name)));
+    let owner = snapshot.rules.iter().flat_map(|rules| &rules.owner);
+    found.extend(owner.flat_map(|own| rules::owner(own, roster, known(&health.unenforced), keys)));
+    found.extend(nodes::seal(snapshot));
+    let oldest = health.oldest_share.iter().flatten();
+    found.extend(oldest.filter_map(|share| schedules::old_share(share, *now)));
+    found.extend(health.renewals.iter().flat_map(renewals::unfinished));
+    found.extend(backups::problems(snapshot, keys));
+    found.extend(nodes::logs(roster, known(&health.logs)));
+    found.extend(orders::inbox(known(&health.inbox)));
+    found
+}
+
+/// Corrects advice that is right for its finding alone, and wrong beside the others.
+fn finish(mut found: Vec<Diagnostic>, snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
+    let version = snapshot.health.coordinator_roster.as_ref().ok();
+    if let Some(missed) = version.and_then(|v| nodes::missed_recovery(&snapshot.cluster, *v)) {
+        found.retain(|finding| !nodes::is_loss(finding));
+        found.insert(0, missed);
+    }
+    let nodes = known(&snapshot.health.nodes);
+    let needs_recovery = keys.iter().any(KeyHealth::is_unavailable);
+    let is_any_down = nodes.iter().any(nodes::is_offline);
+    let obstacles = [&codes::ORDERS_FORKED, &codes::FREEZE_ACTIVE, &codes::RENEWAL_OPEN];
+    let is_obstructed = needs_recovery
+        || nodes.iter().any(|node| node.outage.is_some())
+        || found.iter().any(|finding| obstacles.iter().any(|code| finding.is(code)));
+    for finding in &mut found {
+        let replaces = finding.is(&codes::LOG_TAMPERED) || finding.is(&codes::DEALER_FAULTY);
+        let starts =
+            finding.is(&codes::BACKUP_STATE_UNKNOWN) || finding.is(&codes::BACKUP_INCOMPLETE);
+        finding.advice = match finding.advice {
+            // Replacing a node discards a share that the recovery may need.
+            _ if needs_recovery && (replaces || starts && !is_any_down) => codes::RECOVER,
+            Advice::Run(template) if is_obstructed => Advice::Manual(template),
+            advice => advice,
+        };
+    }
+    ranked(found)
+}
+
+/// Returns what a finding says beyond an earlier one.
+fn without(mut found: Diagnostic, earlier: &Diagnostic) -> Option<Diagnostic> {
+    match (found.fields.get_mut("keys"), earlier.fields.get("keys")) {
+        (Some(Field::Names(keys)), Some(Field::Names(old))) if earlier.is(found.code) => {
+            // A snapshot has its keys by name, so the lists are sorted.
+            keys.retain(|key| old.binary_search(key).is_err());
+            let narrowed = about_keys(found.code, keys.iter())?;
+            found.fields.extend(narrowed.fields);
+            Some(found)
+        }
+        _ => (found != *earlier).then_some(found),
+    }
+}
+
+/// Creates one finding for all keys with the same problem. Its commands can name a single key.
+fn about_keys(
+    code: &'static Code,
+    keys: impl IntoIterator<Item = impl ToString>,
+) -> Option<Diagnostic> {
+    let mut keys: Vec<String> = keys.into_iter().map(|key| key.to_string()).collect();
+    keys.dedup();
+    let only = (keys.len() == 1).then_some(keys.first()?);
+    Some(Diagnostic::new(code).with_some("key", only).with("keys", Field::Names(keys)))
+}
+
+/// Creates one finding for all nodes with the same problem.
+pub fn about_nodes(
+    code: &'static Code,
+    nodes: impl IntoIterator<Item = impl ToString>,
+) -> Option<Diagnostic> {
+    some_names(nodes).map(|nodes| Diagnostic::new(code).with("nodes", nodes))
+}
+
+fn some_names(names: impl IntoIterator<Item = impl ToString>) -> Option<Field> {
+    Some(Field::names(names)).filter(|names| names.count() > 0)
+}
+
+fn node_name(roster: &Roster, index: NodeIndex) -> String {
+    roster.node(index).map_or(index.to_string(), |node| node.name.to_string())
+}
+
+/// Returns the elements that are known. Only [`unknown`] may conclude anything from their absence.
+fn known<T>(part: &Known<Vec<T>>) -> &[T] {
+    part.as_deref().unwrap_or_default()
+}
+
+fn days_since(time: Millis, now: Millis) -> u64 {
+    now.0.saturating_sub(time.0) / Millis::DAY
+}
+
+/// The days of notice before something ends, and the age at which a daily task is overdue.
+const MONTH: u64 = 30;
+/// The days after which a yearly task is overdue. It may be two weeks late.
+const YEAR: u64 = 380;

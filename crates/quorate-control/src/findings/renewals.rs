@@ -1,0 +1,61 @@
+//! The rules about the rotation of node identities.
+
+use super::{about_keys, about_nodes, codes, days_since};
+use crate::{
+    diagnostic::{Code, Diagnostic, Field, Severity},
+    snapshot::health::{OpenRenewal, Renewals},
+};
+use quorate_types::{Millis, renewal_report::SeatingUse};
+
+/// Reports open renewals, old homes that remain, and the hybrid version that runs out of slots first.
+pub(super) fn unfinished(renewals: &Renewals) -> Vec<Diagnostic> {
+    let (unconfirmed, proven): (Vec<_>, Vec<_>) =
+        renewals.open.iter().partition(|renewal| renewal.is_unconfirmed);
+    let mut found: Vec<_> = proven.into_iter().map(open).collect();
+    found.extend(about_nodes(&codes::HOME_NOT_ERASED, &renewals.unerased));
+    found.extend(about_keys(&codes::RSA_SHARES_RESTORED, &renewals.saved_pieces));
+    // One silent node leaves many renewals without proof, and the last of them names all such nodes.
+    let lacking = unconfirmed.last().map(|renewal| Field::detail(&renewal.lacking));
+    let shared = about_nodes(&codes::RENEWAL_UNCONFIRMED, unconfirmed.iter().map(|r| &r.name));
+    found.extend(shared.map(|found| found.with_some("lacking", lacking)));
+    found.extend(renewals.fullest_seating.as_ref().and_then(share_slots));
+    found
+}
+
+/// Reports the identities that are older than `limit` milliseconds.
+#[must_use]
+pub fn too_old(code: &'static Code, all: &Renewals, limit: u64, now: Millis) -> Option<Diagnostic> {
+    let old = all.identities.iter().filter(|(_, since)| since.plus(limit) < now);
+    let days = old.clone().map(|(_, since)| days_since(*since, now)).max()?;
+    Some(about_nodes(code, old.map(|(name, _)| name))?.with("days", days))
+}
+
+fn open(renewal: &OpenRenewal) -> Diagnostic {
+    let found = Diagnostic::new(&codes::RENEWAL_OPEN).with("name", &renewal.name);
+    let found = found.with("since", renewal.since).with("lacking", Field::detail(&renewal.lacking));
+    match &renewal.unmoved {
+        Some(key) => found.with("key", key),
+        None => found.advising(codes::AWAIT_ROSTER),
+    }
+}
+
+/// Reports a hybrid version that can follow only a few more rounds of renewals.
+#[must_use]
+pub fn share_slots(used: &SeatingUse) -> Option<Diagnostic> {
+    let severity = match used.rounds_left() {
+        rounds if rounds <= WARNING_ROUNDS => Severity::Warning,
+        rounds if rounds <= NOTICE_ROUNDS => Severity::Notice,
+        _ => return None,
+    };
+    let found = match used.renewals_left() {
+        0 => Diagnostic::new(&codes::SHARE_SLOTS_EXHAUSTED),
+        left => Diagnostic::new(&codes::SHARE_SLOTS_LOW).with("left", left),
+    };
+    let found = found.with("key", &used.key).with("version", used.version);
+    Some(found.with("seats", used.seats).with("holders", used.holders).rated(severity))
+}
+
+/// The rounds of renewals for which the slots must last to cause no notice: two years of quarters.
+const NOTICE_ROUNDS: usize = 8;
+/// The same for a warning, which leaves a year to re-encrypt, and the 30 days of a deletion.
+const WARNING_ROUNDS: usize = 4;

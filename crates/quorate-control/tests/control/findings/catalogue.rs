@@ -1,0 +1,72 @@
+//! The definitions of findings, their rendering, and their page in the manual.
+
+use quorate_control::{
+    desired::RISKS,
+    diagnostic::{Diagnostic, Field},
+    findings::codes::{self, Entry, Nature, catalogue},
+};
+use std::{collections::BTreeSet, fs};
+
+#[test]
+fn codes_are_unique_and_risks_are_known() {
+    let names: BTreeSet<_> = catalogue().map(|entry| entry.code.name).collect();
+    assert_eq!(names.len(), catalogue().count());
+    let choices = catalogue().filter(|entry| entry.nature == Nature::Choice);
+    assert_eq!(choices.map(|entry| entry.code.subject).collect::<BTreeSet<_>>(), RISKS.into());
+}
+
+#[test]
+fn foreign_text_stays_one_argument() {
+    let repair = |name: &str| Diagnostic::new(&codes::SHARE_MISSING).with("name", name);
+    let odd = repair("it's `x` {name}; y");
+    assert_eq!(odd.advice_text(), r"quorate share repair 'it'\''s `x` {name}; y'");
+    assert_eq!(odd.json()["remedy"]["argv"][3], "it's `x` {name}; y");
+    assert!(odd.text().starts_with("\"it's `x` {name}; y\" lacks"));
+    for unusable in ["--all", "a\nb", "\u{1b}[2J", ""] {
+        let remedy = repair(unusable).remedy().unwrap();
+        assert!(remedy.needs_input && remedy.command.to_string() == "quorate share repair NAME");
+        assert!(!repair(unusable).text().contains(char::is_control));
+    }
+    let veto =
+        Diagnostic::new(&codes::VETO_OF_ALL).with("reason", Field::Quoted("\")\nSAFE".into()));
+    assert!(veto.text().ends_with(r#"("\")\nSAFE")"#));
+}
+
+#[test]
+fn manual_lists_every_code() {
+    let here = std::env::current_dir().unwrap();
+    let mut paths = here.ancestors().map(|root| root.join("docs/reference/diagnostics.md"));
+    let path = &paths.find(|path| path.exists()).unwrap();
+    let page = fs::read_to_string(path).unwrap();
+    let (written, listed) = page.split_once(MARKER).unwrap();
+    let mut entries: Vec<&Entry> = catalogue().collect();
+    entries.sort_by_key(|entry| entry.code.subject);
+    let tables: String =
+        entries.chunk_by(|a, b| a.code.subject == b.code.subject).map(table).collect();
+    if std::env::var_os("QUORATE_BLESS").is_some() {
+        return fs::write(path, [written, MARKER, &tables].concat()).unwrap();
+    }
+    assert!(listed == tables, "the page is out of date: run this test with QUORATE_BLESS=1");
+}
+
+fn table(entries: &[&Entry]) -> String {
+    let rows = entries.iter().map(|Entry { code, nature, .. }| {
+        // These fields select the usual form of a message.
+        let usual = [("key", "KEY"), ("due", "DUE"), ("coordinators", "NAME")];
+        let fields = usual.map(|(name, placeholder)| (name, placeholder.into())).into();
+        let blank = Diagnostic { fields, ..Diagnostic::new(code) };
+        let (mut remedy, mut rest) = (String::new(), blank.advice_text());
+        for command in code.advice.commands(&blank.fields) {
+            let (before, after) = rest.split_once(&command.to_string()).unwrap();
+            (remedy, rest) = (format!("{remedy}{before}`{command}`"), after.to_owned());
+        }
+        remedy += &rest;
+        let (nature, text) = (format!("{nature:?}").to_lowercase(), blank.text());
+        format!("| `{}` | {} | {nature} | {text} | {remedy} |\n", code.name, code.severity.word())
+    });
+    let heading =
+        "| code | severity | kind | message | usual advice |\n| --- | --- | --- | --- | --- |";
+    format!("\n### `{}`\n\n{heading}\n{}", entries[0].code.subject, rows.collect::<String>())
+}
+
+const MARKER: &str = "<!-- The test manual_lists_every_code generates the rest. -->\n";
