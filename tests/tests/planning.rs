@@ -7,6 +7,7 @@ mod cooling;
 mod doctor;
 mod earlier;
 mod mistakes;
+mod outages;
 mod pairs;
 mod refresh;
 
@@ -175,7 +176,7 @@ fn other_file_signs_nothing(cluster: &Cluster, text: &str, id: &str) {
     let refused = run(cluster, "operator-2", &format!("order approve {id} --file FILE --yes"));
     assert_exit(&refused, 5);
     let told = stderr(&refused);
-    assert!(told.contains("only in the plan:") && told.contains("client c4: k14, k4"), "{told}");
+    assert!(told.contains("only in the plan:") && told.contains("client c4: k4"), "{told}");
     let pending = ask(cluster, "order pending");
     assert_eq!(pending.as_array().unwrap().len(), 1);
     assert_eq!(pending[0]["signed_by"], json!(["operator-1"]));

@@ -54,19 +54,20 @@ fn gains_wait_and_losses_act_at_once() {
     assert_exit(&run(cluster, "operator-3", "--strict apply FILE --yes"), 8);
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
 
-    // Further withdrawals act at once: from a key whose gain is still to come, and from one with a bridge.
-    write(cluster, &text(head, "2d", ["g c d", "d e"], ["a", "e"]));
-    assert_eq!(changes(cluster), ["loses client c [y]"]);
-    ok(&apply(cluster, &text(head, "2d", ["g c d", "d e"], ["a", "e"])));
+    // A further withdrawal acts at once, and the gain that it overtakes is ordered again.
+    let further = text(head, "2d", ["g c d", "d e"], ["a", "e"]);
+    write(cluster, &further);
+    assert_eq!(changes(cluster), ["loses client c [y]", "gains client e [y]"]);
+    assert_exit(&apply(cluster, &further), 8);
     assert_eq!(changes(cluster), [""; 0]);
-    let last = text(head, "2d", ["g d", "d e"], ["a", "e"]);
-    write(cluster, &last);
-    assert_eq!(changes(cluster), ["loses client c [x]"]);
-    ok(&apply(cluster, &last));
+
+    // So does one from a key whose bridge waits.
+    assert_exit(&apply(cluster, &text(head, "2d", ["g d", "d e"], ["a", "e"])), 8);
+    assert_eq!(changes(cluster), [""; 0]);
     assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
 
-    // That has overtaken the bridge, so the rest is planned anew.
-    assert_exit(&apply(cluster, &last), 8);
-    assert_eq!(changes(cluster), [""; 0]);
-    assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
+    // A file without the gains stops all that would still give them.
+    write(cluster, &text(head, "2d", ["h d", "d"], ["", "a"]));
+    assert_eq!(ask(cluster, "apply FILE --yes")["waiting"], json!([]));
+    assert_no_drift(cluster);
 }

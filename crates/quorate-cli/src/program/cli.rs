@@ -89,7 +89,8 @@ pub(crate) enum Command {
     /// Make the cluster as its file states it, under one ID that each operator approves once
     ///
     /// The first operator's run proposes the plan. Another's approves it, if their own file asks for the
-    /// same. Any operator's run continues a plan that was interrupted, or has cooled off.
+    /// same. Any operator's run continues a plan that was interrupted, or has cooled off. A signed plan or a
+    /// waiting order that gives what the file takes back gets a veto.
     Apply(commands::plan::apply::Apply),
     /// Say whether the cluster is safe: what it lacks, worst first, each with its cure
     Doctor(commands::doctor::Doctor),

@@ -33,9 +33,9 @@ pub struct Tally {
 }
 
 /// How far the orders about one key have come.
-struct Lane {
+pub(super) struct Lane {
     key: String,
-    state: State,
+    pub(super) state: State,
     done: usize,
     before: usize,
 }
@@ -53,13 +53,7 @@ impl Ordering<'_> {
     ) -> Result<Outcome, OrderingError> {
         let lanes: VecDeque<_> =
             lanes(orders)?.into_iter().map(|lane| (lane.0.clone(), lane)).collect();
-        let step = |(key, orders): (String, Vec<SignedOrder>)| async move {
-            // A task for each lane spreads the verification over the cores.
-            let (sender, notices) = mpsc::channel();
-            let lane = tokio::spawn(run_lane(self.operator.for_task(), key, orders, sender)).await;
-            notices.try_iter().for_each(|notice| self.admin.notice(notice));
-            lane.map_err(|panic| (None, Error::Ceremony(panic.to_string()).into()))?
-        };
+        let step = |(key, orders): (String, Vec<SignedOrder>)| self.spawn_lane(key, orders);
         let progress = |progress| (self.batch_progress)(progress);
         let batch = run_batch(lanes, at_once, |lane: &Lane| lane.done > 0, step, progress).await;
         let mut state = match batch.failed.len() {
@@ -79,6 +73,19 @@ impl Ordering<'_> {
             state = state.and(lane.state);
         }
         Ok(Outcome { state, receipt: Receipt::Many(tally) })
+    }
+
+    /// Submits orders in sequence, until one fails.
+    pub(super) async fn spawn_lane(
+        &self,
+        key: String,
+        orders: Vec<SignedOrder>,
+    ) -> Result<Lane, (Option<Hash>, OrderingError)> {
+        // A task for each lane spreads the verification over the cores.
+        let (sender, notices) = mpsc::channel();
+        let lane = tokio::spawn(run_lane(self.operator.for_task(), key, orders, sender)).await;
+        notices.try_iter().for_each(|notice| self.admin.notice(notice));
+        lane.map_err(|panic| (None, Error::Ceremony(panic.to_string()).into()))?
     }
 }
 

@@ -1,12 +1,20 @@
-//! Reviews and delivers a plan, step by step.
+//! Reviews a plan, and delivers it along the dependencies of its decisions.
 
 use super::{
     Ordering, OrderingError, Outcome, Receipt, Review, State, advance::KEYS_AT_ONCE,
     orders::Repeated,
 };
-use crate::board::{Papers, PlanStep};
+use crate::{
+    admin::internal::run_batch,
+    board::{Papers, PlanStep},
+};
 use quorate_board::Notice;
-use quorate_types::{Action, Format, Hash, KeyVersion, Order, SignedOrder};
+use quorate_control::{
+    decision::{Decision, Step},
+    desired::Subject,
+    plan::{Progress, hindrance, needs},
+};
+use quorate_types::{Action, Format, Hash, KeyVersion, Order};
 use std::collections::BTreeSet;
 
 impl Ordering<'_> {
@@ -14,9 +22,9 @@ impl Ordering<'_> {
     /// values yet; its submission does that.
     pub(super) async fn compare_plan(&self, steps: &[PlanStep], review: &mut Review) {
         let (mut earlier, mut new_keys) = (BTreeSet::<Hash>::new(), BTreeSet::new());
-        let mut is_later = false;
-        for PlanStep { papers, awaits_effect } in steps {
-            is_later |= awaits_effect;
+        // A new client may take the name of one that the plan revokes.
+        let mut frees_names = false;
+        for PlanStep { papers, .. } in steps {
             let alone = Review::new(papers.clone(), review.cluster.clone(), self.admin.now());
             let foreign = (!belongs(papers)).then(|| objection("it has an order that no plan has"));
             review.objection = review.objection.take().or(alone.objection).or(foreign);
@@ -24,11 +32,14 @@ impl Ordering<'_> {
             if let Papers::Orders(orders) = &mut first {
                 let is_first = |order: &Order| {
                     !earlier.contains(&order.predecessor)
+                        && (!frees_names || !matches!(order.action, Action::AddClient { .. }))
                         && order.action.key().is_none_or(|key| !new_keys.contains(key))
                 };
                 orders
                     .retain(|signed| Order::from_bytes(&signed.0.body).is_ok_and(|o| is_first(&o)));
             }
+            frees_names |=
+                papers.each_order().any(|o| matches!(o.action, Action::RevokeClient { .. }));
             earlier.extend(papers.hashes(&review.cluster));
             new_keys.extend(
                 papers.each_order().filter_map(|o| Some(o.action.create_key()?.name.clone())),
@@ -36,9 +47,8 @@ impl Ordering<'_> {
             if review.objection.is_some() || first.hashes(&review.cluster).is_empty() {
                 continue;
             }
-            let step = Box::pin(self.review(first)).await;
+            let step = Box::pin(self.compare(first)).await;
             review.objection = step.objection;
-            review.consequences.extend(step.consequences.into_iter().map(|c| c.in_step(is_later)));
             for warning in step.warnings {
                 if !review.warnings.contains(&warning) {
                     review.warnings.push(warning);
@@ -47,60 +57,71 @@ impl Ordering<'_> {
         }
     }
 
-    /// Delivers the steps in sequence, until one fails or has to await a cooling-off. A repeated call
-    /// continues there.
+    /// Delivers each decision whose needs are met. One that fails or cools off stops only those that
+    /// depend on it, and a repeated call continues with them.
     pub(super) async fn deliver_plan(&self, steps: &[PlanStep]) -> Outcome {
-        let (mut state, mut submitted) = (State::InEffect, 0);
-        let replaced = self.replaced_in(steps).await;
-        // A backup order needs every node, and nothing builds on it.
-        let mut backup = State::InEffect;
-        for PlanStep { papers, awaits_effect } in steps {
-            let is_held_up = *awaits_effect && !matches!(state, State::InEffect);
-            if is_held_up || matches!(state, State::Incomplete(_)) {
-                break;
-            }
-            let own = self.deliver_step(papers, &replaced).await.unwrap_or_else(State::Incomplete);
-            match papers {
-                Papers::Backup(_) => backup = own,
-                _ => state = state.and(own),
-            }
-            submitted += 1;
+        let cluster = self.operator.cluster();
+        let decided = Papers::Plan(steps.to_vec()).steps(&cluster);
+        let needs = needs(&decided);
+        if needs.len() != steps.iter().map(|step| step.papers.hashes(&cluster).len()).sum::<usize>()
+        {
+            let damaged = OrderingError::unverified("a step of the plan cannot be decoded");
+            return Outcome { state: State::Incomplete(damaged), receipt: Receipt::None };
         }
-        let receipt = Receipt::Plan { submitted, left: steps.len() - submitted };
-        Outcome { state: backup.and(state), receipt }
+        let replaced = self.replaced_in(&decided).await;
+        let (mut state, mut progress, mut left) = (State::InEffect, Vec::new(), 0);
+        for (step, decided) in steps.iter().zip(&decided) {
+            let (first, mut ready) = (progress.len(), Vec::new());
+            for (at, decision) in decided.decisions.iter().enumerate() {
+                let is_replaced = replaced.contains(&decision.stamp.order);
+                let hindrance = hindrance(&needs[first + at], &progress).filter(|_| !is_replaced);
+                ready.extend((hindrance.is_none() && !is_replaced).then_some(at));
+                progress.push(hindrance.unwrap_or(Progress::InEffect));
+            }
+            left += usize::from(progress[first..].iter().any(|own| *own != Progress::InEffect));
+            for (at, own) in Box::pin(self.deliver_step(&step.papers, ready)).await {
+                progress[first + at] = note_progress(&decided.decisions[at], &own);
+                // The first failure is the one to report, since restrictions come first.
+                if !matches!(state, State::Incomplete(_)) {
+                    state = state.and(own);
+                }
+            }
+        }
+        Outcome { state, receipt: Receipt::Plan { submitted: steps.len() - left, left } }
     }
 
-    async fn deliver_step(
-        &self,
-        papers: &Papers,
-        replaced: &BTreeSet<Hash>,
-    ) -> Result<State, OrderingError> {
-        let Papers::Orders(orders) = papers else {
-            return Ok(Box::pin(self.deliver(papers, Repeated::Skip)).await?.state);
-        };
-        let hashes = papers.hashes(&self.operator.cluster());
-        let open = orders.iter().zip(hashes).filter(|(_, hash)| !replaced.contains(hash));
-        let open: Vec<SignedOrder> = open.map(|(order, _)| order.clone()).collect();
-        match Box::pin(self.submit_many(&open, KEYS_AT_ONCE)).await? {
-            Outcome { receipt: Receipt::Many(mut tally), .. } if !tally.failed.is_empty() => {
-                let (key, _, error) = tally.failed.swap_remove(0);
-                tracing::warn!(target: "quorate_client::ordering", "the plan has stopped at {key}; orders that failed: {}", tally.failed.len() + 1);
-                Err(error)
+    /// Delivers the papers at these positions of a step, and returns the state of each.
+    async fn deliver_step(&self, papers: &Papers, ready: Vec<usize>) -> Vec<(usize, State)> {
+        let orders = match papers {
+            _ if ready.is_empty() => return Vec::new(),
+            Papers::Orders(orders) => orders,
+            _ => {
+                let outcome = Box::pin(self.deliver(papers, Repeated::Skip)).await;
+                return vec![(0, outcome.map_or_else(State::Incomplete, |outcome| outcome.state))];
             }
-            outcome => Ok(outcome.state),
-        }
+        };
+        // Orders about clients can share one chain.
+        let at_once =
+            if papers.each_order().any(|o| o.action.client().is_some()) { 1 } else { KEYS_AT_ONCE };
+        let deliver = |at: usize| async move {
+            let lane = self.spawn_lane(String::new(), vec![orders[at].clone()]).await;
+            lane.map(|lane| (at, lane.state)).map_err(|(_, error)| (at, State::Incomplete(error)))
+        };
+        let ready = ready.into_iter().map(|at| (String::new(), at)).collect();
+        let batch =
+            run_batch(ready, at_once, |_| true, deliver, |p| (self.batch_progress)(p)).await;
+        batch.done.into_iter().chain(batch.failed.into_iter().map(|(_, failed)| failed)).collect()
     }
 
     /// Returns the orders on which the nodes hold a later one of the plan. They are not submitted again.
-    async fn replaced_in(&self, steps: &[PlanStep]) -> BTreeSet<Hash> {
-        let (plan, cluster) = (Papers::Plan(steps.to_vec()), self.operator.cluster());
-        let own: BTreeSet<Hash> = plan.hashes(&cluster).into_iter().collect();
-        let later = plan.each_order().filter(|order| own.contains(&order.predecessor));
-        let hash =
-            |order: &Order| quorate_types::order::order_hash(&order.fingerprint, &order.to_bytes());
+    async fn replaced_in(&self, steps: &[Step]) -> BTreeSet<Hash> {
+        let decisions = || steps.iter().flat_map(|step| &step.decisions);
+        let own: BTreeSet<Hash> = decisions().map(|decision| decision.stamp.order).collect();
+        let links =
+            decisions().filter_map(|later| Some((later.stamp.order, later.order()?.predecessor)));
         let (hashes, before): (Vec<Hash>, Vec<Hash>) =
-            later.map(|o| (hash(&o), o.predecessor)).unzip();
-        // Without an answer all are submitted, and the first that is out of date ends the plan.
+            links.filter(|(_, before)| own.contains(before)).unzip();
+        // Without an answer all are submitted, and one that is out of date stops its dependants.
         let holders = self.operator.acknowledgements(&hashes).await.unwrap_or_default();
         let is_held = |hash: &Hash| holders.get(hash).is_some_and(|nodes| nodes.len() > 1);
         hashes
@@ -112,11 +133,26 @@ impl Ordering<'_> {
     }
 }
 
+/// Returns what a decision's state means for its dependants, and logs a failure.
+fn note_progress(decision: &Decision, state: &State) -> Progress {
+    match state {
+        State::InEffect => Progress::InEffect,
+        State::Waiting(_) | State::Unproven => Progress::Waiting,
+        State::Proposed | State::Stalled(_) | State::Incomplete(_) => {
+            if let Some(subject) = Subject::from_decision(decision) {
+                tracing::warn!(target: "quorate_client::ordering", "the plan's change of {subject} is not complete; it goes on with what does not depend on that");
+            }
+            Progress::Failed
+        }
+    }
+}
+
 /// Returns whether papers are of a kind that signers are shown in a plan's text.
 fn belongs(papers: &Papers) -> bool {
     match papers {
         Papers::Orders(_) => papers.each_order().all(|order| match order.action {
             Action::CreateKey(create) => create.version == KeyVersion::FIRST,
+            Action::SetKeyState(state) => state.deletion.is_none(),
             Action::AddClient { .. }
             | Action::RevokeClient { .. }
             | Action::SetAccess(_)

@@ -1,13 +1,8 @@
 //! The founder's description of a new cluster, and the cluster's first file.
 
-use crate::{
-    commands::plan::{
-        export::{Toml, list},
-        file::{Source, Word},
-    },
-    error::Failure,
-};
+use crate::error::Failure;
 use quorate_client::{admin::internal, backup::CustodianCard};
+use quorate_control::desired::{Source, Toml, Word, list};
 use quorate_crypto::{IdentityKey, MAX_COMMITTEE, PublicKey};
 use quorate_types::{
     CoordinatorEntry, Endpoint, Fingerprint, Hash, Jurisdiction, Millis, NodeEntry, NodeIndex,
@@ -208,6 +203,7 @@ impl Description {
         custodians: &[CustodianCard],
     ) -> String {
         let mut file = Toml::new(fingerprint);
+        file.set("authoritative", "true   # `plan --check` also fails on what this file omits");
         file.table("defaults")
             .set("threshold", self.threshold)
             .set("allow_absent", self.allow_absent);

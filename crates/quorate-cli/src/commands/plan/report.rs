@@ -1,0 +1,152 @@
+//! Prints how a cluster differs from its file.
+
+use crate::{
+    io::output::{Report, count},
+    render::{self, diff::Row},
+};
+use quorate_client::{board::Waiting, planning::Comparison};
+use quorate_control::{
+    desired::{RemarkKind, Subject},
+    plan::{Drift, Mismatch, Standing, Unfinished},
+    predict::predict,
+};
+use serde_json::{Value, json};
+
+pub(super) fn report(comparison: &Comparison<'_>) -> Report {
+    let (plan, snapshot, drift) = (&comparison.plan, comparison.snapshot(), comparison.drift());
+    let steps = plan.steps();
+    let rows = render::diff::rows(snapshot, &predict(snapshot, &steps));
+    let mut lines = [render::diff::lines(&rows), notes(comparison)].concat();
+    lines.extend(plan.unfinished.iter().take(NAMED).map(unfinished));
+    match (steps.is_empty(), drift) {
+        (true, None) => lines.push("the cluster is as the file states it".into()),
+        (true, Some(_)) => lines.push("nothing to propose".into()),
+        _ if comparison.matching().next().is_some() => {}
+        _ => lines.push("to propose this: quorate apply".into()),
+    }
+    let texts = |kind| remarks(comparison, kind);
+    let mut warnings = texts(RemarkKind::Warning);
+    warnings.extend(
+        texts(RemarkKind::Unlisted).into_iter().filter(|_| !comparison.desired.is_authoritative),
+    );
+    let json = json!({
+        "changes": rows.iter().map(Row::json).collect::<Value>(), "drift": drift.is_some(),
+        "by_hand": texts(RemarkKind::ByHand), "undoes": texts(RemarkKind::Undoes), "warnings": warnings,
+        "unknown": texts(RemarkKind::Unknown), "unlisted": texts(RemarkKind::Unlisted),
+        "waiting": waiting(comparison).map(|order| order.order.to_string()).collect::<Value>(),
+        "unwanted": plan.unwanted.iter().map(|(order, _)| order.to_string()).collect::<Value>(),
+        "left_alone": left_alone(comparison),
+    });
+    Report::new(lines.join("\n"), json)
+}
+
+/// Returns the remarks, and what `apply` does not change or has changed already.
+pub(super) fn notes(comparison: &Comparison<'_>) -> Vec<String> {
+    let unlisted = if comparison.desired.is_authoritative { "UNLISTED" } else { "WARNING" };
+    let unwanted = comparison.plan.unwanted.iter().map(|(order, subject)| {
+        format!(
+            "order {} would change {subject} against the file, so quorate apply vetoes it",
+            order.short()
+        )
+    });
+    let mut lines = Vec::new();
+    for (label, texts, most) in [
+        ("UNDOES", remarks(comparison, RemarkKind::Undoes), usize::MAX),
+        ("UNDOES", unwanted.collect(), usize::MAX),
+        ("BY HAND", remarks(comparison, RemarkKind::ByHand), usize::MAX),
+        ("WARNING", remarks(comparison, RemarkKind::Warning), usize::MAX),
+        ("UNKNOWN", remarks(comparison, RemarkKind::Unknown), NAMED),
+        (unlisted, remarks(comparison, RemarkKind::Unlisted), NAMED),
+        ("WAITING", waiting(comparison).map(Waiting::line).collect(), NAMED),
+    ] {
+        lines.extend(shortened(texts, most).iter().map(|text| format!("{label:<9}{text}")));
+    }
+    let (names, snapshot) = (shortened(left_alone(comparison), NAMED), comparison.snapshot());
+    if !names.is_empty() {
+        lines.push(format!("not in the file, and left alone: {}", names.join(", ")));
+    }
+    if !snapshot.silent.is_empty() {
+        let silent = Vec::from_iter(snapshot.silent.iter().copied());
+        lines.push(format!("no answer from {}", render::nodes(&snapshot.roster, &silent)));
+    }
+    lines
+}
+
+pub(super) fn drift(drift: Drift) -> String {
+    let counts = [
+        (drift.changes, "change is not applied", "changes are not applied"),
+        (drift.by_hand, "needs another command", "need other commands"),
+        (drift.waiting, "order cools off", "orders cool off"),
+        (drift.unknown, "point cannot be verified", "points cannot be verified"),
+        (drift.unlisted, "entry is missing in the file", "entries are missing in the file"),
+        (drift.superseded, "signed plan contradicts it", "signed plans contradict it"),
+    ];
+    let parts = counts.into_iter().filter(|(number, ..)| *number > 0);
+    let parts: Vec<_> = parts.map(|(number, one, many)| count(number, one, many)).collect();
+    format!("the cluster differs from the file: {}", parts.join(", "))
+}
+
+pub(super) fn mismatch(mismatch: &Mismatch) -> Vec<String> {
+    match mismatch {
+        Mismatch::Result { own, changes } => {
+            let title = "against the result of your file, only in the plan:".to_owned();
+            [vec![title], render::diff::lines(&render::diff::changes(own, changes))].concat()
+        }
+        Mismatch::Detour(order) => {
+            vec![format!(
+                "it ends as your file does, but its order {} does something else on the way",
+                order.short()
+            )]
+        }
+    }
+}
+
+fn unfinished(plan: &Unfinished) -> String {
+    let id = short_id(plan);
+    match (plan.is_signed, plan.standing) {
+        (false, Standing::Same) => {
+            format!("OPEN     plan {id} proposes this, and quorate apply approves it")
+        }
+        (false, _) => format!(
+            "OPEN     plan {id} awaits signatures, and DIFFERS from this file: update the file, or read it with quorate order pending {id}"
+        ),
+        (true, Standing::Superseded) => format!(
+            "SIGNED   plan {id} is not finished, and gives what this file does not: update the file, or quorate apply stops the plan"
+        ),
+        (true, _) => format!(
+            "SIGNED   plan {id} is not finished: quorate apply continues it with its file, and quorate order veto {id} stops what waits"
+        ),
+    }
+}
+
+pub(super) fn short_id(plan: &Unfinished) -> String {
+    format!("{:.16}", plan.id.to_string())
+}
+
+fn remarks(comparison: &Comparison<'_>, kind: RemarkKind) -> Vec<String> {
+    let remarks = comparison.plan.remarks.iter().filter(|remark| remark.kind() == kind);
+    remarks.map(ToString::to_string).collect()
+}
+
+fn waiting<'a>(comparison: &'a Comparison<'_>) -> impl Iterator<Item = &'a Waiting> {
+    let orders = comparison.observation.cooling.iter().flat_map(|cooling| &cooling.orders);
+    orders.filter(|order| order.is_open())
+}
+
+fn left_alone(comparison: &Comparison<'_>) -> Vec<String> {
+    let name = |subject: &Subject| {
+        let Subject::Client(key) = subject else { return None };
+        Some(format!("client {}", comparison.snapshot().client(key)?.name.as_ref()?))
+    };
+    comparison.plan.left_alone.iter().map(|s| name(s).unwrap_or_else(|| s.to_string())).collect()
+}
+
+fn shortened(mut texts: Vec<String>, most: usize) -> Vec<String> {
+    let more = texts.len().saturating_sub(most);
+    texts.truncate(most);
+    texts.extend((more > 0).then(|| format!("and {more} more")));
+    texts
+}
+
+/// The most entries that a note lists. The JSON has all.
+const NAMED: usize = 8;

@@ -1,0 +1,111 @@
+//! Compares a cluster with its file, and turns the plan into papers. Not a stable interface.
+//!
+//! `quorate_control::plan` decides what to order. These files add what only the nodes know, such as the
+//! heads of chains, and [`Ordering`](crate::ordering::Ordering) delivers the result.
+
+mod fit;
+mod papers;
+mod retire;
+
+pub use self::retire::Retirement;
+use crate::{
+    backup,
+    board::{Papers, Pending},
+    error::Error,
+    observe::{Observation, Scope},
+    operator::Operator,
+    ordering::OrderingError,
+};
+use quorate_control::{
+    desired::{Desired, Mistake, Source, Subject},
+    plan::{Drift, Mismatch, Plan, Standing, plan},
+    snapshot::{Proposal, Snapshot},
+};
+use quorate_types::{Hash, Millis, order::MAX_ORDER_LIFE};
+use std::{ops::Range, time::Duration};
+
+/// A file beside one observation of its cluster.
+pub struct Comparison<'a> {
+    operator: &'a Operator,
+    pub observation: Observation,
+    pub desired: Desired,
+    pub plan: Plan,
+    /// The paper of the plan's backup order.
+    backup: Option<backup::Proposal>,
+}
+
+/// The reason for which a file has no plan.
+#[derive(Debug)]
+pub enum PlanningError {
+    /// A part of the cluster could not be read.
+    Unobserved(Error),
+    Mistake(Mistake),
+    /// The order for this place in the file could not be drafted.
+    Undrafted(Range<usize>, Box<OrderingError>),
+}
+
+impl<'a> Comparison<'a> {
+    /// Observes the cluster, and plans the way to a file.
+    pub async fn new(operator: &'a Operator, source: &Source) -> Result<Self, PlanningError> {
+        let observation = operator.observe(&Scope::cluster()).await;
+        let observation = observation.complete().map_err(PlanningError::Unobserved)?;
+        let desired =
+            Desired::resolve(source, &observation.snapshot).map_err(PlanningError::Mistake)?;
+        let plan = plan(&observation.snapshot, &desired).map_err(|refusal| {
+            PlanningError::Mistake(source.mistake(place(&desired, &refusal.subject), refusal))
+        })?;
+        let mut comparison = Self { operator, observation, desired, plan, backup: None };
+        Box::pin(comparison.fit()).await?;
+        comparison.plan.compare_inbox(&comparison.observation.snapshot, &comparison.desired);
+        Ok(comparison)
+    }
+
+    #[must_use]
+    pub fn snapshot(&self) -> &Snapshot {
+        &self.observation.snapshot
+    }
+
+    /// Returns why the cluster is not known to be as the file states it.
+    #[must_use]
+    pub fn drift(&self) -> Option<Drift> {
+        self.plan.drift(self.snapshot(), &self.desired)
+    }
+
+    /// Returns the plans in the inbox that do what the file asks for, oldest first.
+    pub fn matching(&self) -> impl Iterator<Item = &Pending> {
+        let same = self.plan.unfinished.iter().filter(|other| other.standing == Standing::Same);
+        same.filter_map(|other| self.pending(other.id))
+    }
+
+    /// Returns why these very papers must not be signed as the file's plan, if there is a reason.
+    #[must_use]
+    pub fn mismatch(&self, pending: &Pending) -> Option<Mismatch> {
+        let proposal = Proposal {
+            id: pending.id,
+            steps: pending.papers.steps(&self.snapshot().cluster),
+            is_plan: matches!(pending.papers, Papers::Plan(_)),
+            is_signed: pending.is_signed(),
+            authors: pending.authors.clone(),
+        };
+        self.plan.mismatch(self.snapshot(), &proposal)
+    }
+
+    /// Returns the time for which the plan's papers are valid.
+    #[must_use]
+    pub fn life(&self) -> Duration {
+        // Bridges, the changes and the end of a rule can each wait for a cooling-off.
+        let longest = self.snapshot().rules.as_ref().map_or(0, |rules| rules.waits.longest());
+        Duration::from_millis((7 * Millis::DAY + 3 * longest).min(MAX_ORDER_LIFE))
+    }
+
+    fn pending(&self, id: Hash) -> Option<&Pending> {
+        self.observation.inbox.as_ref()?.orders.iter().find(|pending| pending.id == id)
+    }
+}
+
+fn place(desired: &Desired, subject: &Subject) -> Range<usize> {
+    desired.places.get(subject).cloned().unwrap_or_default()
+}
+
+/// The number of look-ups that run concurrently.
+const AT_ONCE: usize = 8;

@@ -1,0 +1,104 @@
+//! Fits schedules, the backup order and repeated creations to the chains that they continue. Their
+//! version and epoch numbers are not in a snapshot.
+
+use super::{Comparison, PlanningError, place};
+use crate::{
+    admin::{Admin, AdminError, RotationSchedule, internal::first_number},
+    backup::{BackupError, Backups, NewGeneration, Proposal},
+    ordering::OrderingError,
+};
+use quorate_control::{
+    decision::{Content, Decision},
+    desired::{Remark, Subject},
+};
+use quorate_recovery::BackupOrder;
+use quorate_types::{Action, CreateKey, Order, RotateKey, order::check_rules};
+use std::time::Duration;
+
+impl Comparison<'_> {
+    pub(super) async fn fit(&mut self) -> Result<(), PlanningError> {
+        let restricts = self.plan.restricts();
+        for mut item in std::mem::take(&mut self.plan.items) {
+            match Box::pin(self.fit_decision(&mut item.decision)).await {
+                Ok(()) => self.plan.items.push(item),
+                // No other decision needs a schedule or the backup order.
+                Err(error) if restricts && !matches!(item.subject, Subject::Key(_)) => {
+                    self.plan.remarks.push(Remark::LeftOut(item.subject, error.to_string()));
+                }
+                Err(error) => {
+                    return Err(PlanningError::Undrafted(
+                        place(&self.desired, &item.subject),
+                        Box::new(error),
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn fit_decision(&mut self, decision: &mut Decision) -> Result<(), OrderingError> {
+        let order = match &decision.value {
+            Content::Order(Order { action: Action::RotateKey(rotate), .. }) => {
+                self.schedule(rotate).await?
+            }
+            Content::Order(Order { action: Action::CreateKey(create), .. })
+                if self.snapshot().key(&create.name).is_some() =>
+            {
+                let heads = self.operator.heads(Some(&create.name)).await?;
+                let create = CreateKey { first_number: first_number(&heads), ..create.clone() };
+                self.operator.draft(Action::CreateKey(create), heads.key, self.life())
+            }
+            Content::Backup(order) => {
+                let proposal = self.backup_order(order).await?;
+                decision.value = Content::Backup(proposal.order().clone());
+                self.backup = Some(proposal);
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        check_rules(&order, &self.snapshot().roster).map_err(AdminError::invalid)?;
+        *decision = Decision::from_order(order);
+        Ok(())
+    }
+
+    async fn schedule(&self, planned: &RotateKey) -> Result<Order, AdminError> {
+        let (admin, name) = (Admin::new(self.operator).order_life(self.life()), planned.name());
+        if self.desired.keys.get(name).is_some_and(|key| key.rotate_every.is_none()) {
+            return Box::pin(admin.end_rotation(name)).await;
+        }
+        let mut schedule = RotationSchedule::new(planned.from, planned.every, planned.until);
+        let mut creations =
+            self.plan.items.iter().filter_map(|item| item.decision.order()?.action.create_key());
+        if let Some(create) = creations.find(|create| create.name == *name) {
+            return admin.first_rotation(create, &schedule);
+        }
+        let (terms, tolerance) = (&planned.create, &mut schedule.version.tolerance);
+        tolerance.allow_absent = u16::try_from(terms.committee.size()).map_or(0, |n| n - terms.q);
+        tolerance.danger_concentrated = terms.danger_concentrated;
+        tolerance.acknowledge_fragile = terms.acknowledge_fragile;
+        // No file states the refreshes of a schedule's versions, so another interval keeps them.
+        let running =
+            self.snapshot().key(name).and_then(|key| self.snapshot().running_rotation(key));
+        schedule.refresh_every = running.and_then(|old| Some(old.refresh?.every));
+        Box::pin(admin.schedule_rotation(name, &schedule)).await
+    }
+
+    async fn backup_order(&self, planned: &BackupOrder) -> Result<Proposal, BackupError> {
+        let (backups, snapshot) =
+            (Backups::new(self.operator).order_life(self.life()), self.snapshot());
+        let Some(generation) = &planned.generation else { return Box::pin(backups.stop()).await };
+        let coverage = Some(planned.coverage.clone());
+        if snapshot.backup.iter().flatten().any(|old| old.order.generation == planned.generation) {
+            return Box::pin(backups.cover(coverage)).await;
+        }
+        let new = NewGeneration {
+            custodians: generation.custodians().to_vec(),
+            threshold: generation.threshold().get(),
+            coverage,
+            lasts: Duration::from_millis(generation.ends_at().0.saturating_sub(snapshot.now.0)),
+            danger_concentrated: planned.danger_concentrated,
+            acknowledge_fragile: planned.acknowledge_fragile,
+        };
+        Box::pin(backups.start(&new)).await
+    }
+}

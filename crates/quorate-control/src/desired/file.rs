@@ -1,0 +1,163 @@
+//! The tables and settings of a cluster's file.
+
+use super::{Mistake, Source, Word};
+use serde::Deserialize;
+use std::{collections::BTreeMap, path::Path};
+use toml::Spanned;
+
+/// The JSON Schema of the file, for editors.
+pub const SCHEMA: &str = include_str!("cluster.schema.json");
+
+/// What stands in place of a claim's list of values if every value is accepted.
+pub(super) const ANY_VALUE: &str = "any";
+
+/// The risks that a file can accept, by the subjects of `doctor`'s findings.
+pub const RISKS: [&str; 10] = [
+    "archive",
+    "backup",
+    "cooling-off",
+    "coordinators",
+    "identity-age",
+    "kek",
+    "operators",
+    "refresh",
+    "rehearsal",
+    "spare-nodes",
+];
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct File {
+    pub(super) cluster: Option<Word>,
+    pub(super) authoritative: bool,
+    pub(super) defaults: Defaults,
+    pub(super) rules: Rules,
+    pub(super) clients: BTreeMap<Word, Word>,
+    pub(super) revoked: BTreeMap<Word, Word>,
+    pub(super) groups: BTreeMap<Word, Group>,
+    pub(super) keys: BTreeMap<Word, Key>,
+    pub(super) mandates: BTreeMap<Word, Mandate>,
+    pub(super) backup: Option<Spanned<Backup>>,
+    pub accept: BTreeMap<Word, Word>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Defaults {
+    pub(super) threshold: Option<u16>,
+    pub(super) nodes: Option<Vec<Word>>,
+    pub(super) allow_absent: u16,
+    pub(super) danger_concentrated: bool,
+    pub(super) acknowledge_fragile: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Rules {
+    pub(super) refresh_every: Option<Word>,
+    pub(super) cooling_off: Option<Word>,
+    pub(super) hybrid: Option<bool>,
+    pub(super) own_nodes: Option<Spanned<Vec<Word>>>,
+    pub(super) own_threshold: Option<Spanned<u16>>,
+    pub(super) readers: Option<Spanned<Vec<Word>>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Group {
+    pub(super) members: Vec<Word>,
+    pub(super) issuers: BTreeMap<Word, Issuer>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Issuer {
+    pub(super) key: Word,
+    pub(super) longest: Word,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Key {
+    pub(super) purpose: Option<Word>,
+    pub(super) suite: Option<Word>,
+    pub(super) hybrid: Option<bool>,
+    pub(super) threshold: Option<u16>,
+    pub(super) nodes: Option<Vec<Word>>,
+    pub(super) allow_absent: Option<u16>,
+    pub(super) exportable: Option<bool>,
+    pub(super) quick_deletion: Option<bool>,
+    pub(super) disabled: Option<bool>,
+    pub(super) rotate_every: Option<Word>,
+    pub(super) cooling_off: Option<Word>,
+    pub(super) clients: Vec<Word>,
+    pub(super) groups: Vec<Word>,
+    pub(super) grants: Vec<Spanned<Grant>>,
+    pub(super) approvals: Vec<Spanned<Approval>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Grant {
+    pub(super) client: Option<Word>,
+    pub(super) group: Option<Word>,
+    pub(super) operations: Vec<Word>,
+    pub(super) until: Option<Word>,
+    pub(super) context: Vec<Word>,
+    pub(super) claims: BTreeMap<Word, toml::Value>,
+    pub(super) per_minute: Option<std::num::NonZeroU32>,
+    pub(super) per_day: Option<std::num::NonZeroU32>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Approval {
+    pub(super) client: Option<Word>,
+    pub(super) group: Option<Word>,
+    pub(super) approvers: Vec<Word>,
+    pub(super) needed: Option<std::num::NonZeroU8>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Mandate {
+    pub(super) client: Option<Word>,
+    pub(super) group: Option<Word>,
+    pub(super) quota: Option<u32>,
+    pub(super) suites: Vec<Word>,
+    pub(super) threshold: Option<u16>,
+    pub(super) committees: Vec<Vec<Word>>,
+    pub(super) allow_absent: Option<u16>,
+    pub(super) grant_within: Option<Word>,
+    pub(super) until: Option<Word>,
+    pub(super) quick_deletion: bool,
+    pub(super) hybrid: Option<bool>,
+    pub(super) danger_concentrated: Option<bool>,
+    pub(super) acknowledge_fragile: Option<bool>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Backup {
+    pub(super) off: bool,
+    pub(super) threshold: Option<u16>,
+    pub(super) keys: Option<Vec<Word>>,
+    pub(super) lasts: Option<Word>,
+    pub(super) danger_concentrated: bool,
+    pub(super) acknowledge_fragile: bool,
+    pub(super) custodians: BTreeMap<Word, Word>,
+}
+
+impl File {
+    /// Parses a cluster's file, and checks the risks that it accepts.
+    pub fn parse(path: &Path, text: String) -> Result<Source, Mistake> {
+        let source = Source::<Self>::parse(path, text)?;
+        for (risk, reason) in &source.content.accept {
+            source.choose(risk, "risk", RISKS.iter().map(|risk| (*risk, ())))?;
+            if reason.get_ref().trim().is_empty() {
+                return Err(source.mistake(reason.span(), "a risk is accepted with a reason"));
+            }
+        }
+        Ok(source)
+    }
+}

@@ -1,0 +1,194 @@
+//! Resolves the entry of a key.
+
+use super::{
+    Key, Mistake, Remark, Resolver, Subject, Word, file,
+    names::{Shape, THRESHOLD},
+};
+use crate::snapshot::RuleName;
+use quorate_types::{
+    Action, CreateKey, KeyName, KeyVersion, Purpose, Revised, Rights, Scheme, mandate::Seat,
+};
+
+/// A key's entry, with the kind of key that it names.
+struct Entry<'a> {
+    word: &'a Word,
+    name: &'a KeyName,
+    stated: &'a file::Key,
+    purpose: Purpose,
+    scheme: Option<Scheme>,
+    is_hybrid: Option<bool>,
+}
+
+impl Resolver<'_> {
+    pub(super) fn add_key(&mut self, word: &Word, stated: &file::Key) -> Result<(), Mistake> {
+        let name = self.source.value(word, |name| KeyName::new(name))?;
+        let (entry, known) = (self.entry(word, &name, stated)?, self.snapshot.key(&name));
+        self.place(Subject::Key(name.clone()), word);
+        let seconds = |word: Option<&Word>| word.map_or(Ok(0), |word| self.seconds(word));
+        let approvals = stated.approvals.iter().map(|rule| self.approval(&name, rule.get_ref()));
+        let mut key = Key {
+            creation: None,
+            access: self.access(&name, entry.purpose, stated)?,
+            approvals: approvals.collect::<Result<_, _>>()?,
+            rotate_every: Some(seconds(stated.rotate_every.as_ref())?).filter(|every| *every > 0),
+            is_disabled: stated.disabled,
+        };
+        let wait = u64::from(seconds(stated.cooling_off.as_ref())?) * 1000;
+        key.creation = match known.filter(|key| key.exists()) {
+            Some(key) if key.is_mandated => {
+                let text = format!("an application has made {name}, so the file leaves it alone");
+                return Err(self.source.mistake(word.span(), text));
+            }
+            _ if self.snapshot.is_deleted(&name) => {
+                self.desired.remarks.push(Remark::Deleted(name));
+                return Ok(());
+            }
+            Some(key) => self.compare_terms(&entry, &key.newest().terms).map(|()| None)?,
+            None => Some(self.creation(&entry)?),
+        };
+        self.warn_of_access(&entry, &key);
+        self.place(Revised::Access(name.clone()), word);
+        self.place(Revised::KeyState(name.clone()), word);
+        self.place(Subject::Rotation(name.clone()), word);
+        self.place(RuleName::Approvals(name.clone()), word);
+        self.place(RuleName::Wait(Some(name.clone())), word);
+        self.desired.waits.insert(Some(name.clone()), wait);
+        self.desired.keys.insert(name, key);
+        Ok(())
+    }
+
+    fn entry<'e>(
+        &self,
+        word: &'e Word,
+        name: &'e KeyName,
+        stated: &'e file::Key,
+    ) -> Result<Entry<'e>, Mistake> {
+        let scheme = stated.suite.as_ref().map(|suite| self.source.value(suite, str::parse));
+        let scheme: Option<Scheme> = scheme.transpose()?;
+        let purposes = Purpose::ALL.iter().map(|purpose| (purpose.as_str(), *purpose));
+        let purpose = match &stated.purpose {
+            Some(word) => self.source.choose(word, "purpose", purposes)?,
+            None => scheme.map_or(Purpose::Decrypt, Scheme::purpose),
+        };
+        let scheme = scheme.map(|scheme| scheme.for_purpose(purpose));
+        let is_hybrid = stated.hybrid.or(scheme.is_some_and(Scheme::is_hybrid).then_some(true));
+        Ok(Entry { word, name, stated, purpose, scheme, is_hybrid })
+    }
+
+    /// Reports the settings of an existing key that differ, and that no plan changes.
+    fn compare_terms(&mut self, entry: &Entry<'_>, actual: &CreateKey) -> Result<(), Mistake> {
+        let (name, stated) = (entry.name, entry.stated);
+        let (purpose, scheme, committee) = (actual.purpose, actual.scheme(), &actual.committee);
+        if purpose != entry.purpose || entry.scheme.is_some_and(|stated| !fits(stated, scheme)) {
+            let text = format!("{name} has purpose = \"{purpose}\" ({scheme}), for good");
+            return Err(self.source.mistake(entry.word.span(), text));
+        }
+        let Shape { threshold, absent } = Shape::new(committee, actual.q);
+        let nodes = stated.nodes.as_ref().map(|words| self.nodes(words)).transpose()?;
+        let remarks = &mut self.desired.remarks;
+        if stated.threshold.is_some_and(|stated| stated != threshold)
+            || nodes.is_some_and(|nodes| !committee.indices().eq(nodes))
+        {
+            let nodes = committee.indices().map(|index| self.snapshot.node_name(index)).collect();
+            remarks.push(Remark::Committee { key: name.clone(), threshold, nodes });
+        }
+        if let Some(stated) = stated.allow_absent.filter(|stated| *stated != absent) {
+            remarks.push(Remark::Absences { key: name.clone(), actual: absent, stated });
+        }
+        if entry.is_hybrid.is_some_and(|stated| stated != scheme.is_hybrid())
+            || entry.scheme.is_some_and(|stated| stated.is_rsa() && stated != scheme)
+        {
+            remarks.push(Remark::Scheme(name.clone(), scheme));
+        }
+        for (right, stated, actual) in [
+            ("exportable", stated.exportable, actual.rights.exportable),
+            ("quick_deletion", stated.quick_deletion, actual.rights.quick_deletion),
+        ] {
+            remarks.extend(match stated {
+                Some(stated) => (stated != actual).then(|| Remark::Rights(name.clone())),
+                None => actual.then(|| Remark::UnlistedRight(name.clone(), right)),
+            });
+        }
+        Ok(())
+    }
+
+    fn creation(&self, entry: &Entry<'_>) -> Result<CreateKey, Mistake> {
+        let Entry { name, stated, purpose, scheme, .. } = *entry;
+        let defaults = &self.source.content.defaults;
+        let mistake = |text: String| self.source.mistake(entry.word.span(), text);
+        if let Some(owner) = self.owner_of_alias(name) {
+            return Err(mistake(format!(
+                "{name} is an alias of key {owner}: write [keys.\"{owner}\"]"
+            )));
+        }
+        if scheme.is_some_and(Scheme::is_rsa) {
+            return Err(mistake(format!(
+                "one machine deals an RSA key: first run quorate key create {name} --suite …"
+            )));
+        }
+        let nodes =
+            self.nodes(stated.nodes.as_deref().or(defaults.nodes.as_deref()).unwrap_or_default())?;
+        let threshold = stated.threshold.or(defaults.threshold);
+        let shape = Shape {
+            threshold: threshold.ok_or_else(|| mistake(THRESHOLD.into()))?,
+            absent: stated.allow_absent.unwrap_or(defaults.allow_absent),
+        };
+        let is_hybrid =
+            entry.is_hybrid.unwrap_or(self.requires_hybrid() && purpose.can_be_hybrid());
+        let Seat { committee, q } = self.seat(&nodes, shape, is_hybrid).map_err(mistake)?;
+        let owner = match &self.desired.owner {
+            Some(rule) => rule.nodes(&self.snapshot.cluster),
+            None => self.snapshot.rules.as_ref().ok().and_then(|rules| rules.owner.clone()),
+        };
+        Ok(CreateKey {
+            name: name.clone(),
+            version: KeyVersion::FIRST,
+            suite: scheme.map_or(purpose.suite(), Scheme::suite),
+            purpose,
+            q,
+            first_number: 1,
+            grants: Vec::new(),
+            danger_concentrated: defaults.danger_concentrated,
+            // Under the owner's rule, a key depends on the owner's site by design.
+            acknowledge_fragile: defaults.acknowledge_fragile
+                || owner.is_some_and(|own| own.is_site_fragile(&self.snapshot.roster, &committee)),
+            committee,
+            rights: Rights {
+                exportable: stated.exportable.unwrap_or(false),
+                quick_deletion: stated.quick_deletion.unwrap_or(false),
+            },
+        })
+    }
+
+    fn owner_of_alias(&self, alias: &KeyName) -> Option<&KeyName> {
+        self.snapshot.settings.values().find_map(|setting| match &setting.served {
+            Action::SetKeyState(state) if state.deletion.is_none() => {
+                state.aliases.contains(alias).then_some(&state.name)
+            }
+            _ => None,
+        })
+    }
+
+    fn warn_of_access(&mut self, entry: &Entry<'_>, key: &Key) {
+        let claims = entry.stated.grants.iter().flat_map(|grant| &grant.get_ref().claims);
+        for (claim, _) in claims.filter(|(_, values)| values.as_array().is_some_and(Vec::is_empty))
+        {
+            let (key, claim) = (entry.name.clone(), claim.get_ref().clone());
+            self.desired.remarks.push(Remark::EmptyClaim { key, claim });
+        }
+        for approver in key.approvals.iter().flat_map(|rule| &rule.approvers) {
+            if !self.snapshot.roster.is_operator(&approver.key)
+                && !self.desired.clients.values().any(|client| *client == approver.key)
+            {
+                let (key, approver) = (entry.name.clone(), approver.name.clone());
+                self.desired.remarks.push(Remark::FormerApprover { key, approver });
+            }
+        }
+    }
+}
+
+/// Returns whether two schemes can be versions of one key. An RSA key that decrypts has the suite and
+/// the purpose of its base key.
+fn fits(stated: Scheme, actual: Scheme) -> bool {
+    stated.suite() == actual.suite() && stated.is_rsa_oaep() == actual.is_rsa_oaep()
+}

@@ -1,0 +1,88 @@
+//! Finds the decisions that nodes would refuse, before anybody signs them.
+
+use super::Phase;
+use crate::{
+    decision::{Content, Decision},
+    desired::Subject,
+    snapshot::Snapshot,
+};
+use quorate_board::{Notice, Posting};
+use quorate_types::{
+    Action, CreateKey, Format, KeyVersion, Order, Purpose,
+    mandate::{Mandate, overlap},
+    order::check_rules,
+};
+use thiserror::Error;
+
+/// A file asks for something that nodes would refuse.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{reason}")]
+pub struct Refusal {
+    pub subject: Subject,
+    pub reason: String,
+}
+
+/// Holds a decision to the rules of every node, and to what its format can carry.
+pub(super) fn check(state: &Snapshot, decision: &Decision, phase: Phase) -> Result<(), String> {
+    match &decision.value {
+        // The SDK drafts these again on what only the nodes know, and checks them then.
+        Content::Order(Order { action: Action::RotateKey(_), .. })
+        | Content::Backup(_)
+        | Content::Roster(_) => Ok(()),
+        Content::Order(order) => {
+            Order::from_bytes(&order.to_bytes()).map_err(|error| error.to_string())?;
+            check_rules(order, &state.roster).map_err(|error| error.to_string())?;
+            order.action.create_key().map_or(Ok(()), |create| check_creation(state, create))
+        }
+        Content::Notice(notice) => {
+            let posting =
+                Posting::new(&state.cluster, state.now, notice.max_life(), notice.clone());
+            posting.check().map_err(|error| error.to_string())?;
+            Posting::from_bytes(&posting.to_bytes()).map_err(|error| error.to_string())?;
+            match notice {
+                Notice::Mandate(mandate) => {
+                    check_mandate(state, mandate, phase == Phase::NarrowMandate)
+                }
+                _ => Ok(()),
+            }
+        }
+    }
+}
+
+fn check_mandate(state: &Snapshot, mandate: &Mandate, is_narrower: bool) -> Result<(), String> {
+    let prefix = &mandate.prefix;
+    let mut others = state.mandates.iter().flatten().map(|(other, _)| other);
+    if let Some(rival) = others.find(|other| *other != prefix && overlap(other, prefix)) {
+        return Err(format!("{prefix} shares names with the mandate for {rival}"));
+    }
+    if mandate.until.is_some_and(|until| until <= state.now) {
+        return Err("the mandate would have expired already".into());
+    }
+    let mut purposes = [Purpose::Decrypt, Purpose::Wrap].into_iter();
+    let purpose = purposes.find(|p| mandate.suites.contains(&p.suite())).unwrap_or(Purpose::Sign);
+    mandate.seats.iter().try_for_each(|seat| {
+        let single = Mandate { seats: vec![seat.clone()], ..mandate.clone() };
+        let create =
+            single.creation(prefix, KeyVersion::FIRST, (purpose.suite(), purpose), 1, state.now);
+        // A rule that the mandate in force breaks too must not prevent its restriction.
+        if !is_narrower {
+            check_creation(state, &create)?;
+        }
+        let sample = state.draft(Action::CreateKey(create));
+        sample
+            .order()
+            .map_or(Ok(()), |order| check_rules(order, &state.roster))
+            .map_err(|e| e.to_string())
+    })
+}
+
+fn check_creation(state: &Snapshot, create: &CreateKey) -> Result<(), String> {
+    let Ok(rules) = &state.rules else { return Ok(()) };
+    if rules.is_hybrid && create.purpose.can_be_hybrid() && !create.scheme().is_hybrid() {
+        return Err(
+            "operators require hybrid keys; `hybrid = false` under [rules] ends that rule".into()
+        );
+    }
+    let checked = rules.owner.as_ref().map_or(Ok(()), |owner| owner.check(&create.committee));
+    checked.map_err(|error| format!("the owner's rule: {error}"))
+}

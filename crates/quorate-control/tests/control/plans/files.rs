@@ -1,0 +1,140 @@
+//! What a file's settings mean, and what a check says about them.
+
+use super::scenario::{compare, finished, parse};
+use crate::world::{self, CLIENTS, key_name};
+use quorate_control::{
+    desired::{Desired, File, Remark, Source, Subject, export},
+    plan::Plan,
+    snapshot::{Doubt, RuleName, Snapshot},
+};
+use quorate_types::{Action, Disabled, Revised};
+
+/// Returns a file with the usual clients and these tables.
+pub(super) fn file(tables: &str) -> Source {
+    let clients =
+        (0..CLIENTS).map(world::client).map(|c| format!("{} = \"{}\"\n", c.name, c.client));
+    parse(&format!("[defaults]\nthreshold = 3\n[clients]\n{}{tables}", clients.collect::<String>()))
+}
+
+pub(super) fn planned(cluster: &Snapshot, tables: &str) -> Plan {
+    compare(cluster, &file(tables)).1
+}
+
+/// Returns a cluster to which these files were applied in turn.
+pub(super) fn cluster(files: &[&str]) -> Snapshot {
+    files
+        .iter()
+        .fold(world::founded(), |cluster, tables| finished(&cluster, &planned(&cluster, tables)))
+}
+
+pub(super) fn drifts(cluster: &Snapshot, file: &Source) -> bool {
+    let (desired, plan) = compare(cluster, file);
+    plan.drift(cluster, &desired).is_some()
+}
+
+fn authoritative(tables: &str) -> Source {
+    parse(&format!("authoritative = true\n{}", file(tables).text))
+}
+
+#[test]
+fn authoritative_file_must_show_access_and_rules() {
+    for (tables, subject) in [
+        ("[keys.k0]\nclients = ['c0']", Subject::Key(key_name(0))),
+        ("[groups.g0]\nmembers = ['c0']", Revised::Group(world::group_name(0)).into()),
+        ("[rules]\nreaders = ['c0']", RuleName::Readers.into()),
+        ("[rules]\ncooling_off = '1d'", RuleName::Wait(None).into()),
+        ("[rules]\nrefresh_every = '1d'", RuleName::Refresh.into()),
+        ("[rules]\nhybrid = true", RuleName::Hybrid.into()),
+        ("[rules]\nown_nodes = ['node-1', 'node-2', 'node-3']", RuleName::Owner.into()),
+        ("[keys.k0]\nrotate_every = '9d'", Subject::Rotation(key_name(0))),
+        (
+            "[mandates.'a/']\nclient = 'c0'\nquota = 1",
+            RuleName::Mandate("a/".parse().unwrap()).into(),
+        ),
+    ] {
+        let cluster = cluster(&[tables]);
+        assert!(!drifts(&cluster, &authoritative(tables)), "{tables}");
+        assert!(!drifts(
+            &cluster,
+            &parse(&format!("authoritative = true\n{}", export(&cluster).unwrap()))
+        ));
+        assert!(drifts(&cluster, &authoritative("")) && !drifts(&cluster, &file("")), "{tables}");
+        let (_, plan) = compare(&cluster, &authoritative(""));
+        assert_eq!((plan.items.len(), plan.remarks), (0, vec![Remark::Unlisted(subject)]));
+    }
+    assert!(drifts(&cluster(&[]), &parse("authoritative = true")), "it shows no client");
+}
+
+#[test]
+fn appended_authoritative_line_is_explained() {
+    for table in ["[clients]", "[keys.k]"] {
+        let parsed = File::parse("f".as_ref(), format!("{table}\nauthoritative = true\n"));
+        assert!(parsed.err().unwrap().to_string().contains("before the first table"));
+    }
+}
+
+#[test]
+fn empty_list_of_claims_never_passes_silently() {
+    let tables = |values| format!("[[keys.k0.grants]]\nclient = 'c0'\nclaims.user = {values}");
+    let cluster = cluster(&[&tables("'any'")]);
+    assert!(!drifts(&cluster, &authoritative(&tables("'any'"))));
+    let plan = planned(&cluster, &tables("[]"));
+    assert!(plan.items.is_empty() && matches!(plan.remarks[..], [Remark::EmptyClaim { .. }]));
+    for (values, advice) in
+        [("[]", "would accept every value"), ("'ada'", "a list"), ("[1]", "a list")]
+    {
+        let mistake = Desired::resolve(&authoritative(&tables(values)), &cluster).unwrap_err();
+        assert!(mistake.to_string().contains(advice), "{mistake}");
+    }
+}
+
+#[test]
+fn settings_that_no_plan_changes_are_drift() {
+    let cluster = cluster(&["[keys.k0]"]);
+    assert!(!drifts(&cluster, &file("[keys.k0]\nallow_absent = 0\nthreshold = 3")));
+    for line in [
+        "allow_absent = 1",
+        "threshold = 4",
+        "nodes = ['node-1', 'node-2', 'node-3']",
+        "hybrid = true",
+        "exportable = true",
+        "quick_deletion = true",
+        "[rules]\nown_threshold = 3",
+    ] {
+        assert!(drifts(&cluster, &file(&format!("[keys.k0]\n{line}"))), "{line}");
+    }
+}
+
+#[test]
+fn only_an_explicit_line_enables_a_key() {
+    let disabled = cluster(&["[keys.k0]", "[keys.k0]\ndisabled = true", "[keys.k0]"]);
+    assert_eq!(disabled.state(&key_name(0)).unwrap().disabled, Disabled::All);
+    assert!(drifts(&disabled, &file("[keys.k0]")));
+    let plan = planned(&disabled, "[keys.k0]\ndisabled = false");
+    assert!(matches!(plan.remarks[..], [Remark::Restores { .. }]));
+    assert!(!finished(&disabled, &plan).state(&key_name(0)).unwrap().disabled.any());
+}
+
+#[test]
+fn doubt_fails_a_check() {
+    let mut cluster = cluster(&["[keys.k0]"]);
+    cluster.doubts.insert(Doubt::SilentQuorum(key_name(0)));
+    assert!(drifts(&cluster, &file("[keys.k0]")));
+}
+
+#[test]
+fn export_states_approvers_who_have_left() {
+    let tables = "[[keys.k0.approvals]]\napprovers = ['operator-3', 'c3']";
+    for successor in ["dave", "operator-3"] {
+        let mut cluster = cluster(&[tables]);
+        cluster.enact(&cluster.draft(Action::RevokeClient { client: world::client(3).client }));
+        let operator = &mut cluster.roster.operators[2];
+        (operator.name, operator.key) = (successor.parse().unwrap(), world::public(14));
+        let (_, plan) = compare(&cluster, &parse(&export(&cluster).unwrap()));
+        assert!(plan.items.is_empty());
+        assert!(matches!(
+            plan.remarks[..],
+            [Remark::FormerApprover { .. }, Remark::FormerApprover { .. }]
+        ));
+    }
+}

@@ -1,0 +1,138 @@
+//! Plans beside outages, other plans, and decisions that a file's author has not seen.
+
+use super::{
+    files::{cluster, drifts, file, planned},
+    scenario::{applied, compare, finished, parse, proposal, run, veto},
+};
+use crate::world::{self, key_name};
+use quorate_board::Notice;
+use quorate_control::{
+    decision::{Content, Decision},
+    desired::{Remark, Subject, export},
+    plan::{Mismatch, Phase, Plan, Progress, Standing},
+    snapshot::Snapshot,
+};
+use quorate_recovery::Pause;
+use quorate_types::{Action, Revised, mandate::Seat};
+
+const MANDATE: &str = "[mandates.'a/']\nclient = 'c0'\nquota = 9\n";
+const WAIT: &str = "[rules]\ncooling_off = '2d'\n";
+
+/// Delivers a plan while no key can be created and no wait ends, and leaves it in the inbox.
+fn stopped(cluster: &Snapshot, plan: &Plan) -> Snapshot {
+    let fate = |decision: &Decision| match Subject::from_decision(decision) {
+        Some(Subject::Key(_)) => Progress::Failed,
+        _ => Progress::Waiting,
+    };
+    let proposals = Ok(vec![proposal(plan.steps(), true)]);
+    Snapshot { proposals, ..run(cluster, &plan.steps(), fate, |_| ()) }
+}
+
+#[test]
+fn failed_key_stops_only_its_dependants() {
+    let before = cluster(&[&format!("{MANDATE}[keys.k0]\nclients = ['c0']\nrotate_every = '9d'")]);
+    let rest = format!(
+        "{WAIT}[mandates.'a/']\nquota = 0\n[keys.k0]\nclients = ['c1']\napprovals = [{{ approvers = ['c3'] }}]\n"
+    );
+    let plan =
+        planned(&before, &format!("{rest}[keys.k1]\ngrants = [{{ client = 'c0', per_day = 5 }}]"));
+    let after = stopped(&before, &plan);
+    assert!(planned(&after, &rest).items.is_empty());
+    assert!(after.access(&key_name(1)).is_none());
+}
+
+#[test]
+fn corrected_file_supersedes_a_signed_plan() {
+    let first = format!("{MANDATE}[[keys.k0.grants]]\nclient = 'c1'\nper_day = 500");
+    let after = stopped(&cluster(&[]), &planned(&cluster(&[]), &first));
+    for (tables, standing) in [
+        (first.clone(), Standing::Same),
+        (first.replace("500", "5"), Standing::Superseded),
+        (first.replace("'c0'", "'c2'"), Standing::Superseded),
+        (format!("{WAIT}{first}"), Standing::Other),
+        (String::new(), Standing::Other),
+    ] {
+        assert_eq!(planned(&after, &tables).unfinished[0].standing, standing, "{tables}");
+    }
+    assert!(drifts(&after, &file("[mandates.'a/']\nquota = 0")));
+}
+
+#[test]
+fn grant_that_reads_alike_does_not_match() {
+    let grant =
+        |terms| planned(&cluster(&[]), &format!("[[keys.k0.grants]]\nclient = 'c0'\n{terms}"));
+    let reviewed = grant("context = ['env=prod']\nclaims.ticket = 'any'\nper_day = 2");
+    let odd = grant("context = ['env=prod, with claim ticket, 2 items a day']");
+    let mismatch = reviewed.mismatch(&cluster(&[]), &proposal(odd.steps(), false));
+    assert!(matches!(mismatch, Some(Mismatch::Result { .. })));
+}
+
+#[test]
+fn plan_with_a_passing_grant_does_not_match() {
+    let (before, wanted) = (cluster(&["[keys.k0]"]), "[keys.k0]\nclients = ['c0']");
+    let mut steps = planned(&before, "[keys.k0]\nclients = ['c0', 'c3']").steps();
+    steps.extend(planned(&applied(&before, &steps), wanted).steps());
+    let mismatch = planned(&before, wanted).mismatch(&before, &proposal(steps, false));
+    assert!(matches!(mismatch, Some(Mismatch::Detour(_))));
+}
+
+#[test]
+fn reverted_file_vetoes_and_repeated_one_warns() {
+    let (without, with) = ("[keys.k0]", "[keys.k0]\nclients = ['c0']");
+    let before = cluster(&[without, WAIT]);
+    let mut waiting = stopped(&before, &planned(&before, with));
+    assert!(planned(&waiting, with).steps().is_empty());
+    let reverted = planned(&waiting, without);
+    assert_eq!(reverted.unwanted.len(), 1);
+    veto(&mut waiting, &reverted);
+    assert!(!drifts(&waiting, &file(without)));
+    let again = planned(&waiting, with);
+    assert!(again.unfinished.is_empty());
+    assert!(again.remarks.iter().any(|remark| matches!(remark, Remark::Vetoed { .. })));
+}
+
+#[test]
+fn stale_checkout_names_the_revocation_it_undoes() {
+    let key = |clients| format!("[keys.k0]\nclients = [{clients}]");
+    let before = cluster(&[&key("'c0'"), &key(""), &key("'c1'")]);
+    let revocation = &before.settings[&Revised::Access(key_name(0))].history[0];
+    let stale = planned(&before, &key("'c0'")).remarks;
+    assert!(matches!(stale[..], [Remark::Restores { by, .. }] if by.order == revocation.hash));
+    assert_eq!(planned(&before, &key("'c1', 'c2'")).remarks, []);
+    let ended = cluster(&[MANDATE, "[mandates.'a/']\nquota = 0"]);
+    assert!(matches!(planned(&ended, MANDATE).remarks[..], [Remark::Restores { .. }]));
+}
+
+#[test]
+fn drain_is_kept_or_its_end_reported() {
+    let (mut drained, committee) =
+        (cluster(&[MANDATE, "[keys.k0]"]), world::committee(&[1, 2, 3, 4], 3));
+    let moved =
+        world::reshare(&drained.key(&key_name(0)).unwrap().newest().terms, committee.clone());
+    drained.enact(&drained.draft(Action::Reshare(moved)));
+    let mut mandate = drained.mandates.as_ref().unwrap().values().next().unwrap().mandate.clone();
+    (mandate.revision, mandate.seats) = (2, vec![Seat { committee, q: 4 }]);
+    drained.enact(&drained.decide(Content::Notice(Notice::Mandate(mandate))));
+    assert!(planned(&drained, MANDATE).items.is_empty());
+    for tables in
+        [&format!("{MANDATE}committees = [['node-1', 'node-2', 'node-3', 'node-5']]"), "[keys.k1]"]
+    {
+        let remarks = planned(&drained, tables).remarks;
+        assert!(
+            remarks.iter().any(|r| matches!(r, Remark::Drained { node, .. } if node == "node-5"))
+        );
+    }
+}
+
+#[test]
+fn paused_backup_is_renewed_before_new_keys() {
+    world::cases(1, |rng| {
+        let mut paused = cluster(&[]);
+        paused.enact(&paused.decide(Content::Backup(world::backup(rng))));
+        paused.backup.as_mut().unwrap().as_mut().unwrap().pause = Some(Pause::Operators);
+        let file = parse(&format!("{}[keys.k0]\nthreshold = 3", export(&paused).unwrap()));
+        let (_, plan) = compare(&paused, &file);
+        assert!(plan.items.iter().map(|item| item.phase).eq([Phase::ChangeBackup, Phase::Create]));
+        assert!(!drifts(&finished(&paused, &plan), &file));
+    });
+}
