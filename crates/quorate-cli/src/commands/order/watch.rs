@@ -73,7 +73,8 @@ pub(super) async fn run(cx: &Context, args: &OrderPending) -> Result<(), Failure
             }
             // A refusal at the start is the user's mistake. Later it could be a hostile coordinator's.
             Err(error) if was_read.is_none() && error.is_denied() => {
-                return Err(error.into());
+                let failure = Failure::with_code(error.exit_code(), error);
+                return Err(failure.diagnosed(error.diagnostic()));
             }
             // One event for each outage: silence must not read like an empty inbox.
             Err(error) if was_read != Some(false) => {
