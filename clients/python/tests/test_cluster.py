@@ -50,6 +50,7 @@ from quorate import (
     NoQuorumError,
     OutsideMandateError,
     PartyError,
+    QuorateError,
     QuotaError,
     RefusedError,
     RsaMessage,
@@ -104,6 +105,34 @@ def test_what_one_client_wraps_the_other_opens(cluster: RealCluster, client: Cli
     assert client.unwrap("vault", wrapped, CONTEXT, other_data=b"volume 7") == text[:65_536]
     with pytest.raises(CiphertextError):
         client.unwrap("vault", wrapped, CONTEXT)
+
+
+@on_both
+def test_errors_have_the_commands_codes(cluster: RealCluster, home: Path, engine: str) -> None:
+    key = f"coded-{engine}"
+
+    def check(name: str, code: str) -> None:
+        with Client.open(home) as client, pytest.raises(QuorateError) as raised:
+            client.sign(name, b"")
+        with pytest.raises(RuntimeError) as failed:
+            cluster.run("--home", str(home), "--output", "json", "sign", "--key", name)
+        error, printed = raised.value, json.loads(str(failed.value).splitlines()[-1])["error"]
+        assert error.error_code == printed["code"] == code
+        assert error.retryable == printed["retryable"]
+        assert error.remedy == (printed["remedy"] and tuple(printed["remedy"]["argv"]))
+
+    check(key, "unknown_key")
+    check("demo", "wrong_purpose")
+    cluster.operator("key", "create", key, "--purpose", "sign")
+    for order, code in (
+        (f"key grant {key} --client client --context app=crm", "condition_unmet"),
+        (f"key ungrant {key} --client client", "not_granted"),
+    ):
+        cluster.operator(*order.split())
+        check(key, code)
+    cluster.operator("key", "grant", key, "--client", "client")
+    cluster.operator("freeze", "key", key, "--reason", "a test")
+    check(key, "frozen")
 
 
 def test_data_keys_and_ciphertexts_move_between_clients_and_keys(

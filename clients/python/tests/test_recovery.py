@@ -169,3 +169,19 @@ def test_stranger_is_asked_for_nothing_else(fake: SealedCluster, recovered: Reco
     with pytest.raises(PartyError, match="only for rosters"):
         source.call("GetKey", client_pb2.GetKeyRequest(), client_pb2.GetKeyResponse, 5)
     assert recovered.server.connections == 0
+
+
+def test_revoked_client_does_not_blame_the_coordinator(
+    fake: SealedCluster, link: SealLink, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def deny(_: Any) -> None:
+        raise PartyError(link.party, "permission denied", denied=True)
+
+    client = client_of(link)
+    sealed = client.encrypt("demo", b"x")
+    recover(fake, fake.born)
+    move(fake)
+    monkeypatch.setattr(link, "GetKey", deny)
+    with pytest.raises(PartyError) as refused:
+        client.decrypt(sealed)
+    assert refused.value.denied

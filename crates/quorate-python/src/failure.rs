@@ -3,6 +3,7 @@
 use pyo3::prelude::*;
 use quorate_client::{
     CodecError, Culprit, Error, ErrorKind, Fault, FaultKind, MandateError, NodeRef, Why,
+    error_codes::Diagnostic,
 };
 use serde_json::{Value, json};
 
@@ -35,6 +36,16 @@ impl Failure {
         Self::new("QuorateError", &"internal error: the call ended without a result", &json!({}))
     }
 
+    fn diagnosed(
+        class: &'static str,
+        message: &impl ToString,
+        mut attributes: Value,
+        diagnostic: &Diagnostic,
+    ) -> Self {
+        attributes["diagnostic"] = diagnostic.json();
+        Self::new(class, message, &attributes)
+    }
+
     fn new(class: &'static str, message: &impl ToString, attributes: &Value) -> Self {
         Self(class, message.to_string(), attributes.to_string())
     }
@@ -65,7 +76,8 @@ impl From<Error> for Failure {
                 let version = version.map(|version| version.get());
                 ("UnknownKeyError", json!({ "name": name.as_str(), "version": version }))
             }
-            Error::Party { party, fault } if is_issuer(party) => ("IssuerError", flags(fault)),
+            Error::Party { fault, .. } if error.is_from_issuer() => ("IssuerError", flags(fault)),
+            Error::Party { .. } if error.is_key_unseen() => plain("KeyUnreachableError"),
             Error::Party { fault, .. } => ("PartyError", flags(fault)),
             Error::Ceremony(_) => plain("PartyError"),
             Error::WrongPurpose { .. } => plain("WrongPurposeError"),
@@ -78,19 +90,21 @@ impl From<Error> for Failure {
             Error::Home(_) | Error::KeyFile(_) | Error::Pin(_) | Error::Io { .. } => {
                 plain("HomeError")
             }
-            Error::Invalid(_) | Error::Import(_) => plain(match error.kind() {
-                ErrorKind::UnknownKey => "VoidVersionError",
-                ErrorKind::Internal => "QuorateError",
-                _ => "InvalidError",
-            }),
+            Error::Invalid(_) | Error::Import(_) => match error.lost_version() {
+                Some((name, version)) => {
+                    ("VoidVersionError", json!({ "name": name.as_str(), "version": version.get() }))
+                }
+                None if error.kind() == ErrorKind::Internal => plain("QuorateError"),
+                None => plain("InvalidError"),
+            },
         };
-        Self::new(class, &error, &attributes)
+        Self::diagnosed(class, &error, attributes, &error.diagnostic())
     }
 }
 
 impl From<MandateError> for Failure {
     fn from(error: MandateError) -> Self {
-        let message = error.to_string();
+        let (message, diagnostic) = (error.to_string(), error.diagnostic());
         let (class, attributes) = match error {
             MandateError::Call(error) => return error.into(),
             MandateError::NoMandate(name) => ("NoMandateError", json!({ "name": name.as_str() })),
@@ -107,7 +121,7 @@ impl From<MandateError> for Failure {
             }
             _ => ("MandateError", json!({})),
         };
-        Self::new(class, &message, &attributes)
+        Self::diagnosed(class, &message, attributes, &diagnostic)
     }
 }
 
@@ -139,9 +153,4 @@ fn flags(fault: &Fault) -> Value {
         "silent": matches!(fault.kind, FaultKind::Unavailable | FaultKind::WrongPeer),
         "denied": fault.kind == FaultKind::PermissionDenied,
     })
-}
-
-/// The SDK tells a workload's failures from a coordinator's only by the party's name.
-fn is_issuer(party: &str) -> bool {
-    party == "issuer" || party.starts_with("issuer ") || party == "the workload's token"
 }

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import json
 import logging
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -147,7 +146,13 @@ def _key(cluster: Cluster, birth: bytes, newest: bytes) -> Key:
 def failure(failed: _Failure) -> errors.QuorateError:
     """Makes the error that the pure engine would raise, with the message of the Rust SDK."""
     name, message, attributes = failed
-    error = _error(getattr(errors, name), message, json.loads(attributes))
+    given = json.loads(attributes)
+    diagnostic = given.pop("diagnostic", None)
+    error = _error(getattr(errors, name), message, given)
+    if diagnostic is not None:
+        error.error_code = diagnostic["code"]
+        if isinstance(error, errors.RefusedError):
+            error.key = diagnostic["fields"].get("key")
     error.args = (message,)
     return error
 
@@ -163,8 +168,4 @@ def _error(kind: type[errors.QuorateError], message: str, given: dict[str, Any])
         return errors.VerificationError(what=message, **given)
     if issubclass(kind, errors.PartyError):
         return kind("", message, **given)
-    if kind is errors.VoidVersionError:
-        # The SDK names the version only in its message.
-        named = re.search(r"key (\S+) version (\d+)", message)
-        return errors.VoidVersionError(named[1], int(named[2])) if named else errors.QuorateError()
     return kind(**given) if given else kind(message)

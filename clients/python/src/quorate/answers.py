@@ -51,7 +51,7 @@ REASONS = {
 }
 INVALID_ITEM, ITEMS_MISMATCH, NO_SHARE, BUSY, NONCE_GONE, TOO_MANY_NONCES = 9, 10, 11, 12, 13, 14
 OLDER_VERSION = 18
-REPLAYED = 7
+EXPIRED, REPLAYED = 6, 7
 #: Reasons which mean that the node is unable to answer, not that it decided against the request.
 UNABLE = frozenset((NO_SHARE, BUSY, NONCE_GONE, TOO_MANY_NONCES))
 
@@ -102,6 +102,8 @@ class Refusal:
     item: int | None
     #: The grant's unmet condition, if that caused the refusal.
     unmet: Unmet | None = None
+    #: The milliseconds by which the node's clock was ahead of the client's.
+    clock_ahead: int = field(default=0, compare=False)
 
     def __str__(self) -> str:
         return str(self.unmet or REASONS[self.reason])
@@ -221,7 +223,7 @@ class AnswerBook:
             r.kind("QREF")
             start = r.used
             node, request = r.index(), r.hash32("request")
-            r.u64("at")
+            at = r.u64("at")
             reason = r.u16("reason")
             item = r.option("item", lambda r: r.u16("item"))
             body = data[start : r.used]
@@ -240,4 +242,5 @@ class AnswerBook:
             raise Unverified("is another node's answer")
         if reason not in REASONS:
             raise Unread("is a refusal for a reason that is not known here; update Quorate")
-        return Refusal(node, reason, item, read_unmet(why, expected.fingerprint, identity, node, request))
+        unmet = read_unmet(why, expected.fingerprint, identity, node, request)
+        return Refusal(node, reason, item, unmet, at - expected.now)

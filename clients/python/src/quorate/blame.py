@@ -13,8 +13,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from statistics import median_high
 
-from .answers import INVALID_ITEM, ITEMS_MISMATCH, NO_SHARE, REASONS, UNABLE, Refusal
+from .answers import EXPIRED, INVALID_ITEM, ITEMS_MISMATCH, NO_SHARE, REASONS, UNABLE, Refusal
 from .conditions import in_the_middle
 from .errors import QuorateError, RefusedError, VerificationError
 
@@ -81,7 +82,10 @@ class Findings:
         reason = max(set(reasons), key=lambda c: (reasons.count(c), c))
         stated = {i: r for i, r in sorted(self.decided.items()) if r.reason == reason}
         unmet = in_the_middle(r.unmet for r in stated.values())
-        return RefusedError(str(unmet or REASONS[reason]), [name(i) for i in stated], reason, unmet=unmet)
+        error = RefusedError(str(unmet or REASONS[reason]), [name(i) for i in stated], reason, unmet=unmet)
+        # The requests of a client whose clock is slow have expired before they are sent.
+        is_slow = reason == EXPIRED and median_high(r.clock_ahead for r in stated.values()) >= 1000
+        return error._coded("clock") if is_slow else error
 
     def _commonest_suspicion(self, name: Callable[[int], str]) -> str:
         """Describes the coordinator's more frequent offence: changed items or changed replies."""

@@ -24,7 +24,9 @@ def fetch_chain(link: Link, timeout: float, *, after: int = 0, most: int | None 
         request = client_pb2.GetRosterRequest(version=version, after=after + len(chain))
         answer = link.call("GetRoster", request, client_pb2.GetRosterResponse, end - time.monotonic())
         if answer.HasField("version") and answer.version.major != 1:
-            raise PartyError(link.party, f"speaks version {answer.version.major} of the protocol, expected 1")
+            raise PartyError(
+                link.party, f"speaks version {answer.version.major} of the protocol, expected 1"
+            )._coded("rejected")
         page = list(answer.rosters)
         # A coordinator of release 0.1.0 sends the whole chain, also when it is asked for more.
         if chain and page[:1] == chain[:1]:

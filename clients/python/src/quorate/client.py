@@ -41,6 +41,7 @@ from .errors import (
     EngineError,
     HomeError,
     InvalidError,
+    KeyUnreachableError,
     PartyError,
     QuorateError,
     RefusedError,
@@ -391,13 +392,13 @@ class Client:
         check_key_name(name)
         try:
             return self._fetch(name, None) if version is None else self._version(name, version)
-        except UnknownKeyError:
-            meant = None if self._newest_pin(name) is not None else self._resolve(name)
-            if meant is None:
-                raise
-            return self._fetch(meant, None) if version is None else self._version(meant, version)
-        except PartyError:
-            if version is not None:
+        except (UnknownKeyError, PartyError) as error:
+            if isinstance(error, UnknownKeyError | KeyUnreachableError) and self._newest_pin(name) is None:
+                meant = self._resolve(name)
+                if meant is None:
+                    raise
+                return self._fetch(meant, None) if version is None else self._version(meant, version)
+            if version is not None or isinstance(error, UnknownKeyError):
                 raise
             name = self._states.pinned_alias(name) or name
             newest = self._newest_pin(name)
@@ -452,7 +453,7 @@ class Client:
         for version in range(key.version - 1, 0, -1):
             try:
                 yield self._version(key.name, version)
-            except UnknownKeyError:
+            except (UnknownKeyError, KeyUnreachableError):
                 continue  # its ceremony never finished
 
     def _resolve(self, alias: str) -> str | None:
@@ -481,6 +482,10 @@ class Client:
         request = client_pb2.GetKeyRequest(name=name, version=version or 0, fresh=fresh)
         try:
             answer = link.call("GetKey", request, client_pb2.GetKeyResponse, self._timeout)
+        except KeyUnreachableError:
+            if isinstance(lost := self._missing(link, name, version), VoidVersionError):
+                raise lost from None
+            raise
         except PartyError as error:
             if error.not_found:
                 raise self._missing(link, name, version) from None
@@ -1196,7 +1201,9 @@ class Client:
             if self._fallback_reason is not None:
                 _fallback.check_demands(self.key_state(key.name), self._fallback_reason)
             return self._each(lambda link: self._work_through(link, key, attempt))
-        except QuorateError:
+        except QuorateError as error:
+            if isinstance(error, RefusedError):
+                error.key = key.name
             # Nobody is at fault for not serving a version that a recovery has lost.
             if self._verdicts.judge(key.birth) is Verdict.VOID:
                 raise VoidVersionError(key.name, key.version) from None
@@ -1209,10 +1216,14 @@ class Client:
                 return attempt(Asking(self._asker(), link, key))
             except Moved as moved:
                 error = moved.error
+            accuses_no_node = error.elsewhere
             error.elsewhere = True  # another coordinator may know the newer epoch
             try:
                 newer = self._fetch_from(link, key.name, key.version, fresh=True)
             except QuorateError as fault:
+                # A revoked client is shown no newer record, so it cannot verify the refusals of new nodes.
+                if accuses_no_node and isinstance(fault, PartyError) and fault.denied:
+                    raise
                 raise (fault if fault.weight > error.weight else error) from None
             if newer.epoch == key.epoch:
                 raise error
@@ -1221,7 +1232,7 @@ class Client:
             if not newer.public.is_same_key(key.public) and key.purpose not in ("decrypt", "wrap"):
                 raise VoidVersionError(key.name, key.version)
             key = newer
-        raise InvalidError("the shares of the key keep moving; try again")
+        raise InvalidError("the shares of the key keep moving; try again")._coded("unavailable")
 
     def _asker(self) -> Asker:
         home, answers = self._home, self._answers

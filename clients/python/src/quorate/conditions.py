@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from .errors import CodecError
@@ -28,6 +28,7 @@ _UNAPPROVED = {
     6: "the approval is spent on an earlier attempt",
     7: "too few nodes have bound the approval to this request",
 }
+_APPROVAL_CODES = {4: "approval_pending", 5: "approval_rejected"}
 
 
 @dataclass(frozen=True, order=True)
@@ -38,6 +39,8 @@ class Unmet:
     retry_at: int
     #: A description of the condition for people.
     rule: str
+    #: The code of the error, if the condition says more than the refusal's reason.
+    error_code: str | None = field(default=None, compare=False, repr=False)
 
     def __str__(self) -> str:
         return self.rule
@@ -62,14 +65,13 @@ def read_unmet(data: bytes, fingerprint: bytes, identity: bytes, node: int, requ
 def _condition(r: Reader) -> Unmet:
     kind = r.u8("detail of a refusal")
     if kind == 1:
-        return Unmet(0, "the grant does not cover this operation")
+        return Unmet(0, "the grant does not cover this operation", "condition_unmet")
     if kind == 2:
         name = r.text(_MAX_TEXT, "required entry")
         value = r.option("required entry", lambda r: r.text(_MAX_TEXT, "required entry"))
         entry = name if value is None else f"{name}={value}"
-        return Unmet(
-            0, f"the grant asks for the encryption context to have {printable(entry, 2 * _MAX_TEXT)}"
-        )
+        rule = f"the grant asks for the encryption context to have {printable(entry, 2 * _MAX_TEXT)}"
+        return Unmet(0, rule, "condition_unmet")
     if kind == 3:
         window, left, retry_at = r.u8("window"), r.u32("items left"), r.u64("retry at")
         if window in _WINDOWS:
@@ -80,17 +82,19 @@ def _condition(r: Reader) -> Unmet:
         name = r.text(_MAX_TEXT, "name of a claim")
         values = r.many(32, "values of a claim", lambda r: r.text(_MAX_CLAIM_VALUE, "value of a claim"))
         claim = " or ".join(f"{name}={value}" for value in values) or name
-        return Unmet(0, f"the grant requires the claim {printable(claim, _MAX_FREEZE_TEXT)}")
+        return Unmet(
+            0, f"the grant requires the claim {printable(claim, _MAX_FREEZE_TEXT)}", "condition_unmet"
+        )
     if kind == 7:
         started = "the node has just started, after a change of its clock or with too many recent requests"
         return Unmet(0, f"{started} to recall; ask again at {_time(r.u64('time'))}")
     if kind == 32:
         r.u8("canary state")
-        return Unmet(0, "the key demands canaries, and the node has no valid one")
+        return Unmet(0, "the key demands canaries, and the node has no valid one", "canary_required")
     if kind == 40:
         return _freeze(r)
-    if kind == 44:
-        return Unmet(0, r.word(_UNAPPROVED, "defect of an approval"))
+    if kind == 44 and (defect := r.u8("defect of an approval")) in _UNAPPROVED:
+        return Unmet(0, _UNAPPROVED[defect], _APPROVAL_CODES.get(defect, "approval_required"))
     raise CodecError("detail of a refusal: it is not known here")
 
 
@@ -100,7 +104,7 @@ def _freeze(r: Reader) -> Unmet:
     if end is not None:
         until = _time(end)
     # No time to retry: a quorum may lift the freeze sooner, or make it last.
-    return Unmet(0, f"{what} is frozen by {by} until {until}: {reason}")
+    return Unmet(0, f"{what} is frozen by {by} until {until}: {reason}", "frozen")
 
 
 def _time(millis: int) -> str:

@@ -110,7 +110,8 @@ class Errand:
                 failures.append(error)
                 continue
             if last.step != "done":
-                raise PartyError(link.party, f"the order was not carried out: {printable(last.message, 600)}")
+                text = f"the order was not carried out: {printable(last.message, 600)}"
+                raise PartyError(link.party, text)._coded("rejected")
             return link, last.record
         raise heaviest(failures) if failures else InvalidError("no coordinator is known")
 

@@ -19,6 +19,7 @@ from .errors import (
     ContendedError,
     InvalidError,
     KeyExistsError,
+    KeyUnreachableError,
     OrderError,
     OutsideMandateError,
     PartyError,
@@ -228,7 +229,7 @@ def _finish(errand: Errand, facts: Facts) -> tuple[Key | None, bool]:
     for attempt in range(ATTEMPTS):
         try:
             return errand.office.fetch(errand.name, facts.ordered), False
-        except UnknownKeyError:
+        except (UnknownKeyError, KeyUnreachableError):
             if running is None:
                 break
             pause(attempt)

@@ -12,7 +12,15 @@ from typing import TypeVar
 from .access import Access, Grant
 from .board import Facts, Revision, holders
 from .errand import ATTEMPTS, Errand, Office, pause
-from .errors import CodecError, ContendedError, InvalidError, PartyError, UnknownKeyError, UnprovenError
+from .errors import (
+    CodecError,
+    ContendedError,
+    InvalidError,
+    KeyUnreachableError,
+    PartyError,
+    UnknownKeyError,
+    UnprovenError,
+)
 from .key_state import KeyState
 from .mandates import LINEAGE, SET_ACCESS, SET_STATE
 from .orders import Committee
@@ -132,10 +140,10 @@ def _committees(errand: Errand) -> set[Committee]:
     """Returns the committees of a key's versions, which operators may have moved."""
     try:
         newest = errand.office.fetch(errand.name, None)
-    except UnknownKeyError:
+    except (UnknownKeyError, KeyUnreachableError):
         return {errand.committee}
     committees = {newest.committee}
     for version in range(1, newest.version):
-        with contextlib.suppress(UnknownKeyError):  # its ceremony never finished
+        with contextlib.suppress(UnknownKeyError, KeyUnreachableError):  # its ceremony never finished
             committees.add(errand.office.fetch(errand.name, version).committee)
     return committees

@@ -152,7 +152,9 @@ class _Attempt:
                     forgetful.add(node)
                 elif refused != BUSY and node not in asking.findings.liars:
                     asking.tired[node] = why
-        raise InvalidError("no set of nodes signs together: each time another one fails; try again")
+        raise InvalidError("no set of nodes signs together: each time another one fails; try again")._coded(
+            "unavailable"
+        )
 
     def _signers(self, need: int) -> dict[int, list[Drawn]]:
         """`t` nodes with a nonce pair each for every message: from the pool, or drawn now."""
@@ -174,7 +176,7 @@ class _Attempt:
         finally:
             if turn:
                 self.pool.drawing.release()
-        raise InvalidError("the nodes drew nonces, but no t of them enough; try again")
+        raise InvalidError("the nodes drew nonces, but no t of them enough; try again")._coded("unavailable")
 
     def _take(self, need: int) -> dict[int, list[Drawn]] | None:
         return self.pool.take(self._id, self.asking.candidates(), self.asking.key.threshold, need)

@@ -35,7 +35,9 @@ from cryptography.x509.oid import NameOID
 from google.protobuf.message import DecodeError
 from OpenSSL import SSL, crypto
 
-from .errors import CodecError, PartyError
+from ._codes import of_failed_call
+from ._reasons import read_reason
+from .errors import CodecError, KeyUnreachableError, PartyError
 from .goodbye import FrameError, Goodbye
 from .hashing import Identity, check_public_key
 from .lookout import ORDER_SILENCE, PING_DELAY, SILENCE, TICK, Contact, LeftError, Lookout
@@ -46,6 +48,8 @@ if TYPE_CHECKING:
 M = TypeVar("M", bound="Message")
 T = TypeVar("T")
 Headers = list[tuple[str, str]]
+#: The gRPC status of a call, its message and reason, and the answer.
+_Reply = tuple[int, str, str | None, bytes]
 #: The keys that a peer may prove. `None` accepts any, and serves only `DangerRosterSource`.
 Keys = Mapping[bytes, str] | None
 
@@ -296,7 +300,7 @@ class _Connection:
 
     def call(
         self, path: str, message: bytes, more: Headers, deadline: float, watch: _Watch | None = None
-    ) -> tuple[int, str, bytes]:
+    ) -> _Reply:
         """gRPC status, its text, and the bytes of the one answer, or of a stream's last."""
         try:
             return self._call(path, message, more, deadline, watch)
@@ -305,7 +309,7 @@ class _Connection:
 
     def _call(
         self, path: str, message: bytes, more: Headers, deadline: float, watch: _Watch | None
-    ) -> tuple[int, str, bytes]:
+    ) -> _Reply:
         stream = self._h2.get_next_available_stream_id()
         headers = [
             (":method", "POST"),
@@ -363,15 +367,16 @@ def _last_frame(body: bytes) -> bytes:
     return body[at:]
 
 
-def _unframe(headers: Mapping[str, str], body: bytes) -> tuple[int, str, bytes]:
+def _unframe(headers: Mapping[str, str], body: bytes) -> _Reply:
     status = headers.get("grpc-status", "")
     if headers.get(":status") != "200" or not status.isascii() or not status.isdigit() or len(status) > 3:
         raise PeerError("the peer does not speak gRPC")
     if status != "0":
-        return int(status), printable(unquote(headers.get("grpc-message", ""))), b""
+        message = printable(unquote(headers.get("grpc-message", "")))
+        return int(status), message, read_reason(headers, message), b""
     if len(body) < 5 or body[0] != 0 or int.from_bytes(body[1:5], "big") != len(body) - 5:
         raise PeerError("the peer's answer is no single uncompressed gRPC message")
-    return 0, "", body[5:]
+    return 0, "", None, body[5:]
 
 
 def printable(text: str, most: int = 200) -> str:
@@ -460,13 +465,16 @@ class Coordinator:
             patience = ORDER_SILENCE if method == "Submit" else SILENCE
             watch = None if self._contact is None else _Watch(self._contact, patience)
             try:
-                status, text, body = self._try(path, data, more, deadline, watch)
+                status, text, reason, body = self._try(path, data, more, deadline, watch)
             except SilentError:
                 raise LeftError(self.party) from None
             except PeerError as error:
                 late, self.met_stranger = isinstance(error, LateError), isinstance(error, StrangerError)
                 raise PartyError(self.party, str(error), late=late, silent=True) from None
         if status != 0:
+            code = of_failed_call(status, reason)
+            if code == "key_unreachable":
+                raise KeyUnreachableError(self.party, f"unavailable: {text}")
             what = STATUS.get(status, f"failed (gRPC status {status})")
             raise PartyError(
                 self.party,
@@ -476,7 +484,7 @@ class Coordinator:
                 unimplemented=status == UNIMPLEMENTED,
                 silent=status == UNAVAILABLE,
                 denied=status == DENIED,
-            )
+            )._coded(code)
         try:
             return answer.FromString(body)
         except DecodeError:
@@ -511,9 +519,7 @@ class Coordinator:
         threading.Thread(target=dial, daemon=True).start()
         return dialled
 
-    def _try(
-        self, path: str, data: bytes, more: Headers, deadline: float, watch: _Watch | None
-    ) -> tuple[int, str, bytes]:
+    def _try(self, path: str, data: bytes, more: Headers, deadline: float, watch: _Watch | None) -> _Reply:
         if watch is not None:
             watch.check()  # nothing is sent to a coordinator that is known to be silent
         for is_last in (False, True):

@@ -109,7 +109,7 @@ class Renewal(Memberships):
         self._changed = threading.Condition(self._lock)
         self._last = 0  # the end of the last exchange
         self._failures = 0
-        self._failure = ("issuer", _LATE)
+        self._failure, self._failure_code = ("issuer", _LATE), "timeout"
         self._closed = threading.Event()
 
     def for_request(self, now: int, patience: float = PATIENCE) -> list[bytes]:
@@ -124,7 +124,7 @@ class Renewal(Memberships):
             self._changed.wait_for(lambda: self._holding(now) or not self._is_due(), patience)
             if holding := self._holding(now):
                 return holding
-            raise IssuerError(*self._failure)
+            raise IssuerError(*self._failure)._coded(self._failure_code)
 
     def close(self) -> None:
         self._closed.set()
@@ -136,14 +136,13 @@ class Renewal(Memberships):
     def renew_if_due(self) -> None:
         if not self._is_due():
             return
-        statements, failure = [], ("issuer", _LATE)
+        statements, failure, code = [], ("issuer", _LATE), "timeout"
         try:
             statements = self._exchange()
         except PartyError as error:
-            party, _, message = str(error).partition(": ")
-            failure = (party, message)
+            failure, code = error._parts, error.error_code
         with self._changed:
-            self._last, self._failure = _now(), failure
+            self._last, self._failure, self._failure_code = _now(), failure, code
             if statements:
                 self._known, self._failures = statements, 0
                 pause = (min(statement.until for statement in statements) - self._last) // 2
