@@ -3,6 +3,7 @@
 pub(crate) mod cli;
 mod elsewhere;
 mod examples;
+mod familiar;
 mod help;
 mod ineffective;
 pub(crate) mod line;

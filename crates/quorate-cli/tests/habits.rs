@@ -117,6 +117,23 @@ fn misplaced_options_are_told_their_place() {
 }
 
 #[test]
+fn familiar_words_name_the_right_command() {
+    for (typed, meant) in [
+        (&["init"][..], &["found"][..]),
+        (&["status"], &["cluster", "status"]),
+        (&["share", "rotate"], &["share", "refresh"]),
+        (&["key", "delete", "payroll"], &["key", "schedule-deletion"]),
+        (&["key", "revoke"], &["key", "ungrant"]),
+    ] {
+        let out = run(typed);
+        assert_eq!(out.status.code(), Some(2), "{typed:?}");
+        let tip = format!("'quorate {}'", meant.join(" "));
+        assert!(text(&out.stderr).contains(&tip), "{}", text(&out.stderr));
+        assert!(run(&[meant, &["--help"]].concat()).status.success(), "{meant:?}");
+    }
+}
+
+#[test]
 fn options_without_effect_are_warned_of() {
     let home = ["--home", "/nonexistent"];
     for (args, says) in [

@@ -2,7 +2,7 @@
 
 use super::{
     cli::{self, Cli},
-    elsewhere, examples, help,
+    elsewhere, examples, familiar, help,
     ineffective::ineffective,
 };
 use crate::{commands::key::Key, context::Context, timing};
@@ -77,6 +77,7 @@ pub(super) fn parse(
         let is_brief = match error.kind() {
             ErrorKind::DisplayHelp => words.iter().any(|word| word == "-h"),
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => true,
+            ErrorKind::InvalidSubcommand => return familiar::with_tip(error, words),
             _ => return elsewhere::with_place(error, &command, words),
         };
         // The layout hides commands and options, which the tips for a mistake still need.

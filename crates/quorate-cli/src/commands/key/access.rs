@@ -45,7 +45,7 @@ pub(crate) struct GrantArgs {
     /// A group of clients (repeat)
     #[arg(long, value_name = "NAME")]
     pub(crate) group: Vec<String>,
-    /// Allow only these operations: decrypt, sign, derive, wrap, sign-digest (never implied)
+    /// Allow only these operations: decrypt, sign, derive, wrap, sign-digest (RSA: implied by sign)
     #[arg(long, value_delimiter = ',', value_name = "WORD")]
     pub(crate) operations: Vec<Operation>,
     /// Require this entry in the encryption context; NAME alone accepts any value (repeat)
