@@ -13,7 +13,7 @@ const EXEMPT: &[&str] = &[
     "quorate/_reasons.py",
     "quorate-client/src/error/released.rs",
     // serde, toml, Vault and PostgreSQL's driver report these errors only as text.
-    "quorate-cli/src/commands/plan/file.rs",
+    "quorate-control/src/desired/source.rs",
     "quorate-gateway/src/api/json.rs",
     "quorate-gateway/src/base/json.rs",
     "quorate-gateway/src/config.rs",

@@ -201,6 +201,8 @@ async fn lost_version_gives_way() {
     client.encrypt(&saved, b"secret", &context()).await.unwrap();
     let error = client.encrypt(&lost, b"secret", &context()).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::UnknownKey, "{error}");
+    assert_eq!(error.code(), "version_lost");
+    assert_eq!(error.lost_version(), Some((lost.name().clone(), lost.version())));
     let error = client.decrypt(&ciphertext, &context()).await.unwrap_err();
     assert!(error.to_string().contains("lost before a recovery"), "{error}");
 
