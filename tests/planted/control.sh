@@ -23,11 +23,12 @@ rustc --edition 2024 "@$copy/options" --extern "quorate_control=$copy/libquorate
     --test -o "$copy/control" "$crate/tests/control/main.rs"
 
 # A failure proves nothing unless the tests pass with every bug switched off.
+cd crates/quorate-control
 "$copy/control" --quiet
 [ $# -gt 0 ] || set -- $(ls "$crate/tests/planted" | sed -n '/^setup/!s/\.patch$//p')
 status=0
 for bug; do
-    found=$(QUORATE_PLANTED=$bug "$copy/control" 2>&1 | sed -n 's/^test \(.*\) \.\.\. FAILED$/\1/p' | xargs)
+    found=$(QUORATE_PLANTED=$bug "$copy/control" 2>&1 | grep -m1 '\.\.\. FAILED$' | cut -d' ' -f2)
     echo "$bug: ${found:-NOT FOUND}"
     [ -n "$found" ] || status=1
 done

@@ -89,7 +89,12 @@ fn orders_wait_and_one_operator_vetoes() {
     let mistyped = ["key", "grant", "vault", "--client", "client", "--add-claim", "usr=bob"];
     assert!(stderr(&cluster.operator(&mistyped)).contains("--add-claim usr has no effect"));
     let added = claim("--add-claim", "user=bob");
-    ok(&carol(&cluster, &["order", "veto", &announced(&cluster, &added)]));
+    let vetoed = carol(&cluster, &["order", "veto", &announced(&cluster, &added)]);
+    ok(&vetoed);
+    for told in [stderr(&added), stderr(&vetoed)] {
+        let change = "user=ada or user=bob], in place of [with claim user=ada]: vault (WAITS 2 d)";
+        assert!(told.contains(change), "{told}");
+    }
     let access = ok(&cluster.operator(&["key", "access", "vault"]));
     assert!(access.contains("user=ada") && !access.contains("user=bob"), "{access}");
     // A waiting grant shows who gains, and its ID from the inbox vetoes it.

@@ -164,9 +164,14 @@ fn key(
     let first = orders.iter().find(|order| order.action().create_key().is_some())?.listed;
     let mut key = Key::from_order(&first.link.order, Stamp::from(&first.link))?;
     (key.is_mandated, key.fork) = (first.is_mandated, fork);
-    for applied in orders.iter().filter(|order| is_credible(&order.holders, silent)) {
+    orders.retain(|order| is_credible(&order.holders, silent));
+    let followed = BTreeSet::from_iter(orders.iter().map(|o| o.listed.link.order.predecessor));
+    for applied in &orders {
         let (order, stamp) = (&applied.listed.link.order, Stamp::from(&applied.listed.link));
-        key.apply(order, stamp);
+        // The end of a schedule has no epoch numbers, so only its chain shows that it is the latest.
+        if !matches!(order.action, Action::RotateKey(_)) || !followed.contains(&stamp.order) {
+            key.apply(order, stamp);
+        }
         key.is_mandated |= applied.listed.is_mandated;
         if let Action::RotateKey(rotate) = &order.action {
             for terms in existing.iter().filter_map(|number| rotate.create(*number)) {

@@ -8,7 +8,7 @@ use quorate_board::{Notice, approvals, cooling::Stage};
 use quorate_crypto::PublicKey;
 use quorate_recovery::{BackupOrder, Pause};
 use quorate_types::{
-    Action, Order, Revised, Roster, Terms,
+    Action, Order, Revised, Roster,
     authority::{
         Link,
         meet::meet,
@@ -61,7 +61,7 @@ impl Snapshot {
             self.doubts.remove(&Doubt::Revocation(*client));
         } else if let (Some(name), Ok(keys)) = (action.key(), &mut self.keys) {
             match keys.get_mut(name) {
-                Some(key) if is_done(key, action, stamp) => {}
+                Some(key) if is_done(key, order) => {}
                 Some(key) => key.apply(order, stamp),
                 None => keys.extend(Key::from_order(order, stamp).map(|key| (name.clone(), key))),
             }
@@ -224,12 +224,11 @@ impl Snapshot {
 }
 
 /// Returns whether the version that an order creates exists, or a later order has replaced its schedule.
-fn is_done(key: &Key, action: &Action, stamp: Stamp) -> bool {
-    let version = action.create_key().and_then(|new| key.versions.get(&new.version));
-    let schedule = key.rotation.as_ref().filter(|_| matches!(action, Action::RotateKey(_)));
-    let number = Terms::stated(action).map(|terms| terms.first_number);
+fn is_done(key: &Key, order: &Order) -> bool {
+    let version = order.action.create_key().and_then(|new| key.versions.get(&new.version));
+    let schedule = key.rotation.as_ref().filter(|_| matches!(order.action, Action::RotateKey(_)));
     version.is_some_and(|version| version.exists)
         || schedule.is_some_and(|old| {
-            old.stamp.at > stamp.at && Some(old.schedule.create.first_number) >= number
+            old.stamp.order != order.predecessor && old.stamp.at > order.issued_at
         })
 }

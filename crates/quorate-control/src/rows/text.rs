@@ -46,7 +46,12 @@ impl<'a> Words<'a> {
             _ if change.after == Some(Fact::Revoked) => text += ", for good",
             (Some(old), Some(new)) => {
                 let gap = if new.contains('\n') { "\n" } else { ", " };
-                text += &format!(" {new}{gap}in place of {old}");
+                let has_noun = matches!(
+                    change.subject,
+                    Subject::Version(..) | Subject::Rotation(_) | Subject::Mandate(_)
+                );
+                let noun = if has_noun { "one " } else { "" };
+                text += &format!(" {new}{gap}in place of {noun}{old}");
             }
             _ if matches!(change.subject, Subject::Client(_)) => {}
             (old, new) => {

@@ -11,7 +11,9 @@ use quorate_control::{
     diff::{Fact, diff},
     snapshot::{Doubt, Snapshot, Unknown},
 };
-use quorate_types::{Action, Grantee, KeyVersion, Order, Reshare, Revised, authority::Link};
+use quorate_types::{
+    Action, Grantee, Hash, KeyVersion, Order, Reshare, Revised, RotateKey, authority::Link,
+};
 
 #[test]
 fn access_that_a_quorum_serves_is_never_overlooked() {
@@ -135,6 +137,31 @@ fn terms_follow_the_chain_that_nodes_hold() {
     assert_eq!(newest(&held), (5, None), "a coordinator alone adds no order");
     held[2].1 = ALL.to_vec();
     assert_eq!(newest(&held), (4, Some(drain.stamp)));
+}
+
+#[test]
+fn last_order_of_a_schedule_decides() {
+    let (cluster, [created, ..]) = (world::empty(), drained());
+    let mut create = created.order().unwrap().action.create_key().unwrap().clone();
+    create.version = KeyVersion::new(2).unwrap();
+    let (mut held, mut predecessor) = (vec![(created, ALL.to_vec())], Hash::default());
+    for times in [5, 0, 7, 0] {
+        create.first_number += 1024;
+        let rotate = RotateKey {
+            create: create.clone(),
+            from: NOW,
+            every: 60,
+            times,
+            until: NOW.plus(600_000),
+        };
+        let order = cluster.draft(Action::RotateKey(rotate)).order().unwrap().clone();
+        let next = Decision::from_order(Order { predecessor, ..order });
+        predecessor = next.stamp.order;
+        held.push((next, ALL.to_vec()));
+        let seen = observe(&reports(&held, &ALL));
+        let running = seen.running_rotation(seen.key(&create.name).unwrap());
+        assert_eq!(running.map_or(0, |rotation| rotation.schedule.times), times);
+    }
 }
 
 #[test]

@@ -160,7 +160,7 @@ pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
     let open = Vec::from_iter(found.decisions.iter().filter_map(open_papers).take(MAX_EXPLAINED));
     let rows = operator.explain(&open, None).await.concat();
     lines.extend(diff::fields(&rows));
-    let mut json = match &entries[..] {
+    let json = match &entries[..] {
         [] => {
             let text = format!("no order {id} is known, and no file; see `quorate order list`");
             return Err(Failure::new(text));
@@ -168,9 +168,6 @@ pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
         [entry] => entry.json.clone(),
         set => json!({ "kind": "set", "orders": Vec::from_iter(set.iter().map(|e| &e.json)) }),
     };
-    if !rows.is_empty() {
-        json["diff"] = diff::json(&rows);
-    }
     Ok(Entry { lines, json, ..entries.remove(0) })
 }
 
