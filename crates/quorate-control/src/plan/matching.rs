@@ -8,7 +8,7 @@ use super::{
 use crate::{
     decision::{Content, Decision},
     desired::{Desired, Remark, Subject},
-    diff::{Change, Direction, diff},
+    diff::{self, Change, Direction, Party, diff},
     snapshot::{Proposal, Snapshot},
 };
 use quorate_board::{Notice, cooling::Stage};
@@ -70,7 +70,7 @@ impl Plan {
     #[must_use]
     pub fn mismatch(&self, snapshot: &Snapshot, other: &Proposal) -> Option<Mismatch> {
         let own = self.result(snapshot, other, |item| item.withheld.is_none());
-        let changes = diff(&own, &after(snapshot, decisions(other)));
+        let changes = differences(&own, &after(snapshot, decisions(other)));
         if !changes.is_empty() {
             return Some(Mismatch::Result { own: Box::new(own), changes });
         }
@@ -109,7 +109,7 @@ impl Plan {
                 let counts = |item: &Item| {
                     item.withheld.is_none() || has_withheld && subjects.contains(&item.subject)
                 };
-                diff(&self.result(snapshot, other, counts), &theirs).is_empty()
+                differences(&self.result(snapshot, other, counts), &theirs).is_empty()
             })
         } else {
             self.mismatch(snapshot, other).is_none()
@@ -122,7 +122,7 @@ impl Plan {
                 || Subject::from_decision(decision).is_some_and(|s| desired.states(&s))
         };
         let own = self.result(snapshot, other, |item| subjects.contains(&item.subject));
-        let changes = diff(&own, &after(snapshot, decisions(other).filter(is_stated)));
+        let changes = differences(&own, &after(snapshot, decisions(other).filter(is_stated)));
         match changes.iter().all(|change| change.direction == Direction::Narrows) {
             true => Standing::Other,
             false => Standing::Superseded,
@@ -150,6 +150,17 @@ impl Plan {
             own.and_then(|own| Some(SetAccess::initial(action(own)?.create_key()?, own.stamp.at)));
         grants == Some(SetAccess::initial(create, other.stamp.at))
     }
+}
+
+/// Compares two results. The rules that still name a revoked client do nothing.
+fn differences(own: &Snapshot, other: &Snapshot) -> Vec<Change> {
+    let mut changes = diff(own, other);
+    changes.retain(|change| match change.subject {
+        diff::Subject::Reader(client)
+        | diff::Subject::Approvals(_, Some(Party::Client(client))) => !own.is_revoked(&client),
+        _ => true,
+    });
+    changes
 }
 
 fn decisions(plan: &Proposal) -> impl Iterator<Item = &Decision> {

@@ -24,7 +24,10 @@ use quorate_client::{
     ordering::{Ordering, Review},
     planning::{Comparison, Retirement},
 };
-use quorate_control::{desired::Source, plan::Standing};
+use quorate_control::{
+    desired::{RemarkKind, Source},
+    plan::{Phase, Standing},
+};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -65,8 +68,10 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
         Some((_, failure)) if failure.code == code::WAITING => has_changes = false,
         // New papers would fail alike while a node is offline. A restriction may have failed for another reason.
         Some((_, failure)) if is_outage(&comparison, &failure) && !comparison.plan.restricts() => {
-            return Err(failure
-                .reworded(|why| format!("{why}\nfor a new key, the file can state allow_absent")));
+            let creates = comparison.plan.proposed().any(|item| item.phase == Phase::Create);
+            let hint =
+                if creates { "\nfor a new key, the file can state allow_absent" } else { "" };
+            return Err(failure.reworded(|why| format!("{why}{hint}")));
         }
         Some((plan, failure)) => {
             eprintln!(
@@ -105,6 +110,10 @@ async fn resume<'a>(
             break;
         };
         eprintln!("continuing plan {}, which has its signatures", plan.short_id());
+        // Its signers may not have seen these decisions.
+        report::remarks(&comparison, RemarkKind::Undoes)
+            .iter()
+            .for_each(|text| eprintln!("UNDOES   {text}"));
         let ordering = ordering(operator).observed(&comparison.observation);
         let review = Box::new(ordering.review_pending(plan).await.map_err(unsigned)?);
         failure = Box::pin(submit::take(cx, ordering, &plan.papers, Step::Approve(plan, review)))

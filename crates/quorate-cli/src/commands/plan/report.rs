@@ -123,7 +123,7 @@ pub(super) fn short_id(plan: &Unfinished) -> String {
     format!("{:.16}", plan.id.to_string())
 }
 
-fn remarks(comparison: &Comparison<'_>, kind: RemarkKind) -> Vec<String> {
+pub(super) fn remarks(comparison: &Comparison<'_>, kind: RemarkKind) -> Vec<String> {
     let remarks = comparison.plan.remarks.iter().filter(|remark| remark.kind() == kind);
     remarks.map(ToString::to_string).collect()
 }
