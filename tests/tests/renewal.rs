@@ -257,7 +257,11 @@ fn carries_on(cluster: &mut Cluster, sealed: &[u8]) {
 fn reader_sees_what_a_renewal_leaves() {
     let cluster = &Cluster::of(4).threshold(2).start();
     let file = cluster.home("cluster.toml");
-    fs::write(&file, "[rules]\nreaders = [\"client\"]\n").unwrap();
+    let [dir, roster] = ["ci", "client/roster.json"].map(|p| cluster.home(p).display().to_string());
+    let ci =
+        report(cluster, ALICE, &format!("client keygen --dir {dir} --name ci --roster {roster}"));
+    fs::write(&file, format!("[clients]\nci = {}\n[rules]\nreaders = [\"ci\"]\n", ci["key"]))
+        .unwrap();
     ok(&run(cluster, ALICE, &format!("apply {} --yes", file.display())));
     ok(&run(cluster, ALICE, "mandate give shop/ --client client --quota 9"));
     ok(&run(cluster, ALICE, "cooling-off set 8s"));
@@ -266,7 +270,7 @@ fn reader_sees_what_a_renewal_leaves() {
     eventually("the renewal goes on", || {
         run(cluster, ALICE, "cluster renew --yes").status.success()
     });
-    let findings = report(cluster, "client", "doctor")["findings"].to_string();
+    let findings = report(cluster, "ci", "doctor")["findings"].to_string();
     has(&findings, "home_not_erased");
     assert!(!findings.contains("order_waiting"), "{findings}");
     ok(&run(cluster, "client", "key create shop/a"));

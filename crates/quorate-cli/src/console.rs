@@ -39,12 +39,13 @@ pub struct Console {
 
 /// Serves the console until Ctrl-C.
 pub(crate) async fn run(cx: &Context, args: &Console) -> Result<(), Failure> {
+    let operator = cx.operator()?;
     // A mistake in the cluster's file must not keep anybody from a freeze.
-    let accepted = doctor::accepted_risks(None).unwrap_or_else(|failure| {
+    let accepted = doctor::accepted_risks(None, &operator.cluster()).unwrap_or_else(|failure| {
         eprintln!("warning: no risk counts as accepted: {failure}");
         BTreeMap::new()
     });
-    let sources = Arc::new(sources::Sources::new(cx.operator()?, cx.home_dir()?, accepted));
+    let sources = Arc::new(sources::Sources::new(operator, cx.home_dir()?, accepted));
     let unusable = |error| Failure::io(format_args!("listening on port {}", args.port), &error);
     // Loopback only: the token and the data travel without TLS.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(unusable)?;

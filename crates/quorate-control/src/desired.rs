@@ -90,13 +90,7 @@ impl Desired {
                 "the file states nothing; `quorate plan --export` writes one from the cluster";
             return Err(source.mistake(0..0, text));
         }
-        if let Some(stated) = &file.cluster
-            && !stated.get_ref().eq_ignore_ascii_case(&snapshot.cluster.fingerprint().to_string())
-        {
-            return Err(
-                source.mistake(stated.span(), "the file is of another cluster than this home")
-            );
-        }
+        source.check_cluster(snapshot.cluster.fingerprint())?;
         let desired = Self { is_authoritative: file.authoritative, ..Self::default() };
         let mut resolver = Resolver { source, snapshot, desired };
         file.revoked.values().try_for_each(|key| resolver.add_revoked(key))?;

@@ -4,7 +4,7 @@ mod direction;
 mod facts;
 
 pub use self::direction::{Direction, covers};
-pub(crate) use self::facts::Facts;
+pub(crate) use self::facts::{Facts, can_be_met};
 use crate::snapshot::{MandateState, Snapshot};
 use quorate_board::{approvals, freeze::Target};
 use quorate_crypto::PublicKey;

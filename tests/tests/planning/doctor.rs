@@ -42,6 +42,8 @@ fn unprotected_cluster_is_not_safe(cluster: &Cluster) {
     let refused = run(cluster, "operator-1", "doctor FILE");
     assert_exit(&refused, 2);
     assert!(stderr(&refused).contains("cluster.toml:2: a risk is accepted with a reason"));
+    write(cluster, &format!("cluster = \"{}\"\n", "0".repeat(64)));
+    assert!(stderr(&run(cluster, "operator-1", "doctor FILE")).contains("of another cluster"));
     // The second coordinator does not run, and an outage cannot be accepted.
     let reasons = lacking.map(|risk| format!("{risk} = \"a trial\"\n"));
     write(cluster, &format!("[accept]\n{}", reasons.concat()));
@@ -138,4 +140,17 @@ fn doctor_sees_forks_and_vetoed_plans() {
     ok(&run(cluster, "operator-3", &format!("order veto {id} --reason no")));
     let report = ok(&run(cluster, "ci", "doctor"));
     assert!(!report.contains("order approve"), "{report}");
+}
+
+#[test]
+#[ignore = "ci"]
+fn restriction_in_effect_is_not_called_pending() {
+    let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
+    let text = clients(cluster, &["app"]) + "[keys.k]\nthreshold = 2\nclients = [\"app\"]\n";
+    ok(&apply(cluster, &text));
+    cluster.kill(3);
+    let partly = apply(cluster, &(text + "disabled = true\n[keys.new]\nthreshold = 2\n"));
+    assert!(!partly.status.success(), "the new key needs the third node");
+    let found = ask(cluster, "doctor")["findings"].to_string();
+    assert!(found.contains("orders_unsubmitted") && !found.contains("restriction_"), "{found}");
 }

@@ -18,7 +18,7 @@ use quorate_control::{
     findings::{Examination, Routine, Safeguard, Verdict, examine},
     snapshot::{Snapshot, Unknown},
 };
-use quorate_types::{Millis, text::one_line};
+use quorate_types::{Cluster, Millis, text::one_line};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -50,8 +50,8 @@ pub(crate) struct Diagnosis {
 }
 
 pub(crate) async fn run(cx: &Context, args: &Doctor) -> Result<Diagnosis, Failure> {
-    let accept = accepted_risks(args.file.as_deref())?;
     let (operator, home) = (cx.reading_operator()?, cx.home_dir()?);
+    let accept = accepted_risks(args.file.as_deref(), &operator.cluster())?;
     let snapshot = Box::pin(operator.observe_everything()).await;
     // Any other client sees a part of the cluster, and would take the rest for missing.
     if snapshot.health.setups == Err(Unknown::Denied)
@@ -63,9 +63,14 @@ pub(crate) async fn run(cx: &Context, args: &Doctor) -> Result<Diagnosis, Failur
 }
 
 /// Reads the risks that a file accepts, each with its reason. The default file may be missing.
-pub(crate) fn accepted_risks(file: Option<&Path>) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn accepted_risks(
+    file: Option<&Path>,
+    cluster: &Cluster,
+) -> Result<BTreeMap<String, String>, Failure> {
     let file = file.or(Some(Path::new(FILE)).filter(|file| file.exists()));
-    let risks = file.map(super::plan::read).transpose()?.into_iter().flat_map(|s| s.content.accept);
+    let Some(source) = file.map(super::plan::read).transpose()? else { return Ok(BTreeMap::new()) };
+    source.check_cluster(cluster.fingerprint())?;
+    let risks = source.content.accept.into_iter();
     Ok(risks.map(|(risk, reason)| (risk.into_inner(), reason.into_inner())).collect())
 }
 

@@ -188,13 +188,6 @@ impl FreezeList {
     pub fn facts(&self) -> Vec<ActiveFreeze> {
         self.freezes.iter().map(Frozen::facts).collect()
     }
-
-    /// Returns the nodes to whose present identities dealings are halted. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn suspects(&self) -> Vec<NodeIndex> {
-        self.freezes.iter().filter_map(|freeze| Some(freeze.suspect.as_ref()?.0)).collect()
-    }
 }
 
 impl Frozen {

@@ -101,6 +101,8 @@ pub struct Pending {
     pub revoked: BTreeMap<PublicKey, PartyName>,
     /// Whether a veto has met it, or one of its orders.
     pub(super) is_vetoed: bool,
+    /// Its orders whose restrictions are proven to be in effect.
+    pub(super) in_effect: Vec<Hash>,
     pub(super) held: Held,
     pub(super) replies: Replies,
     /// For a plan: all its postings, each with its replies.
@@ -123,6 +125,13 @@ impl Pending {
     #[must_use]
     pub fn short_id(&self) -> String {
         self.id.to_string()[..16].to_owned()
+    }
+
+    /// Returns whether it is a plan that a veto has met. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_vetoed_plan(&self) -> bool {
+        self.is_vetoed && matches!(self.papers, Papers::Plan(_))
     }
 
     /// Returns the hash of the proposal itself, which finds it too.
@@ -174,6 +183,7 @@ impl Pending {
             stage: Stage::Open,
             revoked: BTreeMap::new(),
             is_vetoed: false,
+            in_effect: Vec::new(),
             held: held.clone(),
             replies,
             parts: Vec::new(),

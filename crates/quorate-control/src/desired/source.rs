@@ -140,3 +140,15 @@ fn suggestion(typed: &str, known: &[&str]) -> String {
 }
 
 const MISPLACED: &str = "`authoritative` belongs at the top of the file, before the first table";
+
+impl Source {
+    /// Refuses a file that names another cluster.
+    pub fn check_cluster(&self, fingerprint: &quorate_types::Fingerprint) -> Result<(), Mistake> {
+        match &self.content.cluster {
+            Some(stated) if !stated.get_ref().eq_ignore_ascii_case(&fingerprint.to_string()) => {
+                Err(self.mistake(stated.span(), "the file is of another cluster than this home"))
+            }
+            _ => Ok(()),
+        }
+    }
+}

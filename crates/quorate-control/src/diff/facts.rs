@@ -226,7 +226,7 @@ fn table(snapshot: &Snapshot, value: &Action) -> Table {
 }
 
 /// No request has two values for one entry of its context. Nodes demand that while a change waits.
-fn can_be_met(grant: &KeyGrant) -> bool {
+pub(crate) fn can_be_met(grant: &KeyGrant) -> bool {
     !grant.required.windows(2).any(|two| two[0].name == two[1].name && two[0].value.is_some())
 }
 

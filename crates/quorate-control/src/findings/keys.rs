@@ -3,6 +3,7 @@
 use super::{MONTH, about_keys, codes, known, node_name, nodes, some_names};
 use crate::{
     diagnostic::{Diagnostic, Field, Severity},
+    diff::can_be_met,
     snapshot::{
         Key, Snapshot, Unknown, Version,
         health::{KeyHealth, Node, Shares},
@@ -55,7 +56,7 @@ fn as_ordered(snapshot: &Snapshot, name: &KeyName, key: &Key) -> KeyHealth {
 
 fn has_user(snapshot: &Snapshot, access: &SetAccess) -> bool {
     let mut valid = access.grants.iter().filter(|g| g.until.is_none_or(|end| snapshot.now <= end));
-    valid.any(|grant| !is_nobody(snapshot, &grant.to))
+    valid.any(|grant| can_be_met(grant) && !is_nobody(snapshot, &grant.to))
 }
 
 /// Returns whether a grantee is known to be a revoked client, or a group of none but those.

@@ -13,7 +13,7 @@ pub type Known<T> = Result<T, Unknown>;
 pub enum Unknown {
     #[error("it was not requested")]
     OutOfScope,
-    #[error("only operators and the clients named as readers may read it")]
+    #[error("only operators may read it, and through a coordinator the clients named as readers")]
     Denied,
     #[error("only {answered} of {nodes} nodes answer, and most must")]
     TooFewNodes { answered: usize, nodes: usize },

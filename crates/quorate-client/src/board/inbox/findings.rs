@@ -1,6 +1,6 @@
 //! Describes the inbox for the rules.
 
-use super::PendingOrders;
+use super::{Inbox, PendingOrders, listing::hash};
 use crate::{
     admin::Finding,
     board::{Papers, Pending, Stage},
@@ -10,7 +10,9 @@ use quorate_control::{
     findings::orders,
     snapshot::health::{Progress, Restriction, Unfinished},
 };
-use quorate_types::{Action, Cluster, Format, Order, Roster, authority::proof::stated_effect};
+use quorate_types::{
+    Action, Cluster, Format, Order, Roster, VerifiedOrder, authority::proof::stated_effect,
+};
 
 impl PendingOrders {
     /// Returns a finding for each of the first unfinished orders that take something away, since its
@@ -40,10 +42,33 @@ impl PendingOrders {
     }
 }
 
+impl Inbox<'_> {
+    /// Notes which restrictions of an unfinished entry act already: a plan can fail in one step alone.
+    pub(super) async fn note_effects(&self, pending: &mut Pending) {
+        if pending.stage == Stage::Open || pending.stage.is_finished() {
+            return;
+        }
+        let cluster = self.operator.cluster();
+        let orders: Vec<VerifiedOrder> = (pending.papers.signed_orders())
+            .filter(|signed| {
+                Order::from_bytes(&signed.0.body).is_ok_and(|o| stated_effect(&o).withdraws)
+            })
+            .filter_map(|signed| VerifiedOrder::verify(&cluster, signed).ok())
+            .collect();
+        // Without the nodes' proof, each of them is still reported.
+        if let Ok(unproven) = self.operator.unproven_withdrawals(&orders).await {
+            let hashes = orders.iter().map(VerifiedOrder::hash);
+            pending.in_effect = hashes.filter(|order| !unproven.contains(order)).collect();
+        }
+    }
+}
+
 fn withdrawal(pending: &Pending, cluster: &Cluster) -> Option<Restriction> {
     let effect = match &pending.papers {
         Papers::Orders(_) | Papers::Plan(_) => {
-            return pending.orders().iter().find_map(|order| withdrawn_by(order, pending));
+            let orders = pending.orders().into_iter();
+            let mut open = orders.filter(|order| !pending.in_effect.contains(&hash(order)));
+            return open.find_map(|order| withdrawn_by(&order, pending));
         }
         Papers::Roster(chain) => {
             let next = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;

@@ -5,7 +5,7 @@ use crate::{
     admin::{Admin, internal::outdated},
     backup::Backups,
     board::{Papers, Pending, Reading, Stage},
-    error::Error,
+    error::{Error, released::NO_PENDING_ORDER},
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use quorate_board::{Held, Notice, Section, Sheet, cooling, freeze::Freezes, inbox::Replies};
@@ -43,6 +43,9 @@ impl Inbox<'_> {
     pub(crate) async fn check_all(&self, listed: PendingOrders) -> PendingOrders {
         let PendingOrders { mut orders, silent } = listed;
         self.name_revoked(&mut orders).await;
+        for pending in &mut orders {
+            Box::pin(self.note_effects(pending)).await;
+        }
         let checks: Vec<_> = orders.into_iter().map(|pending| self.checked(pending)).collect();
         PendingOrders { orders: stream::iter(checks).buffered(AT_ONCE).collect().await, silent }
     }
@@ -64,9 +67,9 @@ impl Inbox<'_> {
                 "{} orders begin with {id}: give more digits",
                 others + 1
             ))),
-            (None, _) => Err(Error::Invalid(format!(
-                "no pending order begins with {id}; it may have expired"
-            ))),
+            (None, _) => {
+                Err(Error::Invalid(format!("{NO_PENDING_ORDER} {id}; it may have expired")))
+            }
         }
     }
 
@@ -303,7 +306,7 @@ fn revoked(pending: &Pending) -> Vec<PublicKey> {
     clients.collect()
 }
 
-fn hash(order: &Order) -> Hash {
+pub(super) fn hash(order: &Order) -> Hash {
     order_hash(&order.fingerprint, &order.to_bytes())
 }
 

@@ -106,6 +106,10 @@ impl Probes {
         let Snapshot { health, roster, now, silent, .. } = snapshot;
         let nodes = || roster.nodes.iter().map(|node| node.index);
         silent.extend(nodes().filter(|node| self.lacks(*node) || self.nodes.lacks(*node)));
+        // The canaries do not show whose reports are missing.
+        if silent.is_empty() && self.canaries.iter().any(|all| !all.is_confirmed()) {
+            silent.extend(nodes());
+        }
         let obstacles = hint::obstacles(listed(&self.nodes.status));
         health.keys = view(&self.keys, |(keys, _)| facts::keys(keys, &obstacles));
         health.further_keys = match &self.keys {
@@ -141,7 +145,6 @@ impl Probes {
     fn lacks(&self, node: NodeIndex) -> bool {
         self.standings.iter().any(|by| !by.contains_key(&node))
             || self.logs.iter().flat_map(|logs| &logs.silent).any(|(witness, _)| *witness == node)
-            || self.canaries.iter().any(|canaries| !canaries.is_confirmed())
     }
 
     /// Returns the released form of the answers, without findings.

@@ -11,7 +11,7 @@ use quorate_control::{
     findings::{Routine, Verdict, added, codes, examine, keys},
     snapshot::{Snapshot, Unknown, health::*},
 };
-use quorate_types::{Action, Disabled, Hash, Millis, SetAccess, SetKeyState, Tag};
+use quorate_types::{Action, Disabled, Hash, Millis, Required, SetAccess, SetKeyState, Tag};
 
 fn warnings(snapshot: &Snapshot) -> Vec<Diagnostic> {
     let mut found = doctor(snapshot).findings;
@@ -60,6 +60,17 @@ fn retired_key_needs_no_grant() {
     assert_eq!(doctor(&reality.observe()).verdict(), Verdict::Safe);
     reality.order(Action::SetKeyState(deleted));
     assert_eq!(names(&warnings(&reality.observe())), ["deletion_scheduled"]);
+}
+
+#[test]
+fn grant_that_no_request_meets_is_none() {
+    // Nodes serve this after the veto of a change from one value to the other.
+    let mut reality = Reality::healthy();
+    let mut access = reality.orders.access(&key_name(0)).unwrap().clone();
+    let entry = |value: &str| Required { name: "app".into(), value: Some(value.into()) };
+    access.grants[0].required = world::VALUES.map(entry).into();
+    reality.order(Action::SetAccess(access));
+    assert_eq!(names(&warnings(&reality.observe())), ["key_ungranted"]);
 }
 
 #[test]

@@ -102,7 +102,10 @@ impl Reality {
         };
         let is_hybrid = orders.rules.as_ref().unwrap().is_hybrid;
         for (name, key) in self.keys() {
-            let has_user = orders.access(name).unwrap().grants.iter().any(|g| can_call(&g.to));
+            let has_user = orders.access(name).unwrap().grants.iter().any(|grant| {
+                let fits = |value| grant.required.iter().flat_map(|r| &r.value).all(|v| v == value);
+                can_call(&grant.to) && world::VALUES.into_iter().any(fits)
+            });
             if !has_user && orders.state(name).unwrap().disabled != Disabled::All {
                 return Some("a key that nobody can use");
             }
