@@ -6,12 +6,13 @@ use crate::{
 };
 use std::{collections::BTreeMap, fmt};
 
-const EVENTS: [&str; 14] = [
+const EVENTS: [&str; 15] = [
     "made",
     "planned",
     "by holder",
     "unsubmitted",
     "withdrawn",
+    "refused",
     "waited",
     "vetoed",
     "absence",
@@ -55,8 +56,15 @@ impl Coverage {
                     before.subjects(decision).into_iter().map(|subject| (subject, decision)),
                 );
             }
-            Step::Reapply => {
-                before.lost.iter().for_each(|lost| self.count(Step::Plan(*lost), before));
+            Step::Apply(_) => {
+                let mut state = before.clone();
+                for decision in before.forecast(before.file()).unwrap_or_default().decisions {
+                    self.count(Step::Plan(decision), &state);
+                    state = state.after(decision);
+                }
+            }
+            Step::Forbidden(decision) | Step::Overreach(decision) | Step::Alone(decision) => {
+                self.add(decision, "refused")
             }
             Step::Unsubmitted(decision) => self.add(decision, "unsubmitted"),
             Step::Withdrawn(decision) => self.add(decision, "withdrawn"),
@@ -80,7 +88,7 @@ impl Coverage {
             }
             Step::Rescue(_) => self.meet("rescue"),
             Step::Restore(_) => self.meet("restore"),
-            Step::Fetch => {}
+            _ => {}
         }
     }
 

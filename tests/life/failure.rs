@@ -26,6 +26,16 @@ pub(crate) enum Check {
     Feed,
     /// The reports agree with the model.
     Status,
+    /// Signers are shown the changes that then happen.
+    Shown,
+    /// A new key that cannot be created holds up nothing else in its plan.
+    Restriction,
+    /// An applied or exported file leaves nothing to plan.
+    Drift,
+    /// `plan --check` and `doctor --check` never pass where the model knows better.
+    Untrue,
+    /// `doctor` tells a reader what it tells an operator, respects a retired key, and checks the backup.
+    Doctor,
     /// The advised commands lead back to health.
     Health,
 }

@@ -3,20 +3,21 @@
 //! Each seed favours a few themes, and all but drops the others (swarm testing).
 //! So features meet that an even choice among all steps would seldom bring together.
 
+mod candidates;
+mod edits;
+
 use crate::{
-    model::Model,
-    step::{
-        Committee, Confirm, Decision, Grantee, Kind, Name, Nodes, Party, Scheme, Scope, Step,
-        Target,
-    },
+    model::{HISTORY, Model},
+    step::{Confirm, Course, Decision, Kind, Nodes, Scheme, Setting, Step},
 };
+use candidates::{courses, decisions};
 use rand::{
     RngExt, SeedableRng,
     distr::weighted::WeightedIndex,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 pub(crate) struct Generator {
     rng: StdRng,
@@ -26,10 +27,14 @@ pub(crate) struct Generator {
     scheme: Scheme,
     /// Halts stop most ceremonies, so only some lives have them.
     has_halts: bool,
-    /// Operators apply a file instead of using the inbox, wherever a file can state the decision.
+    /// Operators keep a file of the cluster, and give single commands beside it.
     has_plans: bool,
     /// These are seldom made again, so that their vetoes grow old.
     vetoed: Vec<Decision>,
+    /// Steps that belong to the last one.
+    queued: VecDeque<Step>,
+    /// The number of steps that are left. Edits run no command, and do not count.
+    left: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,14 +57,20 @@ pub(crate) enum Theme {
     // These have no weight: the seed's remainder turns them on.
     Halts,
     Plans,
+    Outages,
+    Crashes,
+    // Every life has these.
+    Mistakes,
+    Doctor,
 }
 
 impl Theme {
-    pub(crate) const ALL: [Self; THEMES + 2] = {
+    pub(crate) const ALL: [Self; THEMES + 6] = {
         use Theme::*;
         [
             Versions, Moves, Exports, States, Grants, Groups, Freezes, CoolingOff, Approvals,
-            Mandates, Backups, Nodes, Operators, Absences, Rescues, Halts, Plans,
+            Mandates, Backups, Nodes, Operators, Absences, Rescues, Halts, Plans, Outages, Crashes,
+            Mistakes, Doctor,
         ]
     };
 }
@@ -68,7 +79,7 @@ const THEMES: usize = Theme::Rescues as usize + 1;
 const FAVOURED: u32 = 12;
 
 impl Generator {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, steps: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let themes = [(); THEMES].map(|()| if rng.random_bool(0.45) { FAVOURED } else { 1 });
         // The two kinds of RSA take turns, which keeps this period prime to those of halts and plans.
@@ -80,13 +91,44 @@ impl Generator {
             rng,
             themes,
             has_halts: seed % 4 == 3,
-            has_plans: seed % 5 == 4,
+            has_plans: seed % 5 >= 2,
             vetoed: Vec::new(),
+            queued: VecDeque::new(),
+            left: steps,
             scheme,
         }
     }
 
-    pub(crate) fn next(&mut self, model: &Model) -> Step {
+    pub(crate) fn next(&mut self, model: &Model) -> Option<Step> {
+        if self.left == 0 {
+            return None;
+        }
+        if self.queued.is_empty() && self.has_plans && self.rng.random_bool(0.25) {
+            self.queued = self.work_on_file(model).into();
+        }
+        let step = self.queued.pop_front().unwrap_or_else(|| self.draw(model));
+        self.left -= u64::from(!step.is_edit());
+        // After a large change, people ask whether all is well.
+        let is_large = match step {
+            Step::Inbox(decision) => decision.is_roster() || decision == Decision::StartBackups,
+            _ => matches!(step, Step::MistypeBackups | Step::Rescue(_) | Step::Restore(_)),
+        };
+        if is_large && self.rng.random_bool(0.5) {
+            self.queued.push_back(Step::Doctor);
+        }
+        Some(step)
+    }
+
+    fn has_scheme_of(&self, decision: Decision) -> bool {
+        match decision {
+            Decision::Create(_, scheme, _) | Decision::Import(_, scheme, _) => {
+                [Scheme::Decrypt, self.scheme].contains(&scheme)
+            }
+            _ => true,
+        }
+    }
+
+    fn draw(&mut self, model: &Model) -> Step {
         let events = self.events(model);
         let shares: u32 = WAYS.iter().map(|(_, share)| share).sum();
         let weights = Kind::ALL.iter().map(|kind| shares * self.weight(*kind, model));
@@ -118,9 +160,6 @@ impl Generator {
             WAYS.choose_weighted(&mut self.rng, |(_, share)| *share).expect("weights are positive");
         let insists = self.rng.random_bool(0.1);
         let is_wanted = |decision: &Decision| match decision {
-            Decision::Create(_, scheme, _) | Decision::Import(_, scheme, _) => {
-                [Scheme::Decrypt, self.scheme].contains(scheme)
-            }
             // A deleted key keeps its name, and a life without keys shows little.
             Decision::Delete(_) => {
                 model.keys.values().filter(|key| key.deletion.is_some()).count() < 2
@@ -129,22 +168,14 @@ impl Generator {
         };
         let mut decisions = decisions(kind, model);
         decisions.retain(|decision| self.has_halts || !decision.is_about_halt());
-        // Dropped before the shuffle, these leave the steps of other seeds as they are.
-        if self.scheme != Scheme::RsaOaep {
-            decisions.retain(|d| !matches!(d, Decision::Create(_, Scheme::RsaOaep, _)));
-        }
+        decisions.retain(|decision| self.has_scheme_of(*decision));
         decisions.shuffle(&mut self.rng);
         // Decisions meet more often if most are about one key, and a free name is soon taken again.
         if self.rng.random_bool(0.7) {
             decisions.sort_by_key(|decision| decision.key());
         }
-        let planned = |step| match step {
-            Step::Inbox(decision) if self.has_plans && model.is_possible(Step::Plan(decision)) => {
-                Step::Plan(decision)
-            }
-            _ => step,
-        };
-        decisions.into_iter().filter(is_wanted).map(way).map(planned).collect()
+        let steps = decisions.into_iter().filter(is_wanted).map(way);
+        steps.filter(|step| self.has_plans || !matches!(step, Step::Plan(_))).collect()
     }
 
     /// A kind that is seldom possible weighs more.
@@ -159,7 +190,9 @@ impl Generator {
             NameOwner => return FAVOURED / 3,
             EndOwner => return 4 * FAVOURED,
             StartRefreshRule | NameReader => return u32::from(self.has_plans) * 6 * FAVOURED,
-            EndRefreshRule | EndReader => return u32::from(self.has_plans) * 2 * FAVOURED,
+            EndRefreshRule | EndReader | StartRotation | EndRotation => {
+                return u32::from(self.has_plans) * 2 * FAVOURED;
+            }
             Repair => return 6 * FAVOURED,
             RenewMandate | RenewBackups | CloseExport => return 16 * FAVOURED,
             Thaw | Enable => return 3 * FAVOURED,
@@ -209,7 +242,10 @@ impl Generator {
             (60 * FAVOURED, vec![Step::Fetch]),
             (90 * FAVOURED, confirms.map(Step::Restore).into()),
             (18 * theme(Theme::Rescues), confirms.map(Step::Rescue).into()),
-            (u32::from(self.has_plans) * 400 * FAVOURED, vec![Step::Reapply]),
+            ((if model.danger().is_some() { 70 } else { 30 }) * FAVOURED, vec![Step::Doctor]),
+            (u32::from(self.has_plans) * 15 * FAVOURED, vec![Step::Check]),
+            (8 * FAVOURED, vec![Step::MistypeBackups]),
+            (100 * FAVOURED, model.nodes.iter().map(Step::Erase).collect()),
         ]
     }
 }
@@ -217,23 +253,35 @@ impl Generator {
 type Way = fn(Decision) -> Step;
 
 /// The ways of a decision, with their weights.
-const WAYS: [(Way, u32); 5] = [
+const WAYS: [(Way, u32); 9] = [
     (Step::Inbox, 6),
     (Step::File, 3),
     (Step::Holder, 20),
     (Step::Unsubmitted, 2),
     (Step::Withdrawn, 1),
+    (Step::Plan, 2),
+    (Step::Forbidden, 2),
+    (Step::Overreach, 2),
+    (Step::Alone, 1),
 ];
 
 /// Returns the themes whose central step a seed takes.
 pub(crate) fn themes(seed: u64, steps: u64) -> BTreeSet<Theme> {
-    let (mut generator, mut model) = (Generator::new(seed), Model::new());
-    let steps = (0..steps).map(|_| {
-        let step = generator.next(&model);
+    foresee(Model::new(), seed, steps).filter_map(|(step, _)| theme(step)).collect()
+}
+
+/// Generates a life without a cluster. Each step comes with the model before it.
+pub(crate) fn foresee(
+    mut model: Model,
+    seed: u64,
+    steps: u64,
+) -> impl Iterator<Item = (Step, Model)> {
+    let mut generator = Generator::new(seed, steps);
+    std::iter::from_fn(move || {
+        let (step, before) = (generator.next(&model)?, model.clone());
         model.foresee(step);
-        step
-    });
-    steps.filter_map(theme).collect()
+        Some((step, before))
+    })
 }
 
 fn theme(step: Step) -> Option<Theme> {
@@ -258,7 +306,11 @@ fn theme(step: Step) -> Option<Theme> {
         Step::Restore(_) => Theme::Backups,
         Step::Stop(_) => Theme::Absences,
         Step::Rescue(_) => Theme::Rescues,
-        Step::Plan(_) => Theme::Plans,
+        Step::Apply(Course::Outage(_)) => Theme::Outages,
+        Step::Apply(Course::Crash(_)) => Theme::Crashes,
+        Step::Apply(_) => Theme::Plans,
+        Step::Forbidden(_) => Theme::Mistakes,
+        Step::Doctor => Theme::Doctor,
         _ => return None,
     })
 }
@@ -266,104 +318,19 @@ fn theme(step: Step) -> Option<Theme> {
 /// Returns the step that a printed line names, if it is possible.
 pub(crate) fn parse(line: &str, model: &Model) -> Option<Step> {
     let kinds = Kind::ALL.iter().filter(|kind| line.contains(&format!("({kind:?}")));
-    let decisions = kinds.flat_map(|kind| decisions(*kind, model));
-    let events = Generator::new(0).events(model).into_iter().flat_map(|(_, steps)| steps);
+    let mut online = model.clone();
+    online.away = Nodes::default();
+    let decisions =
+        kinds.flat_map(|kind| [decisions(*kind, model), decisions(*kind, &online)].concat());
+    let events = Generator::new(0, 0).events(model).into_iter().flat_map(|(_, steps)| steps);
     let ways =
-        |decision| WAYS.map(|(way, _)| way(decision)).into_iter().chain([Step::Plan(decision)]);
-    let mut steps = decisions.flat_map(ways).chain(events);
+        |decision| WAYS.map(|(way, _)| way(decision)).into_iter().chain([Step::Edit(decision)]);
+    let mut steps = decisions
+        .flat_map(ways)
+        .chain(events)
+        .chain([Step::Rewrite, Step::ExportFile, Step::MakeAuthoritative])
+        .chain(Setting::all().into_iter().map(Step::Omit))
+        .chain((1..=HISTORY).map(Step::Revert))
+        .chain(courses(model).into_iter().map(Step::Apply));
     steps.find(|step| format!("{step:?}") == line).filter(|step| model.is_possible(*step))
-}
-
-/// Returns the decisions of a kind, possible or not.
-fn decisions(kind: Kind, model: &Model) -> Vec<Decision> {
-    use Decision::*;
-    let (names, parties, committees) = (&Name::ALL, &Party::ALL, &committees(model));
-    let nodes = &[1, 2, 3, 4, 5, 6, 7];
-    let scopes = &[Scope::Everybody, Scope::Group];
-    let halts = nodes.map(Target::Dealings);
-    let targets =
-        &[&[Target::All][..], &names.map(Target::Key), &parties.map(Target::Client), &halts]
-            .concat();
-    let rules = &[&[None][..], &names.map(Some)].concat();
-    let shapes = |schemes| pairs(schemes, committees, |scheme, committee| (scheme, committee));
-    match kind {
-        Kind::Create => pairs(names, &shapes(&Scheme::ALL), |name, (s, c)| Create(name, s, c)),
-        Kind::Import => {
-            let schemes = &[Scheme::Decrypt, Scheme::Ed25519, Scheme::P256];
-            pairs(&names[..3], &shapes(schemes), |name, (s, c)| Import(name, s, c))
-        }
-        Kind::Rotate => each(names, Rotate),
-        Kind::ScheduleRotation => each(names, ScheduleRotation),
-        Kind::Refresh => each(names, Refresh),
-        Kind::ScheduleRefresh => each(names, ScheduleRefresh),
-        Kind::Move => pairs(names, committees, Move),
-        Kind::Drain => pairs(nodes, nodes, Drain),
-        Kind::Repair => vec![Repair],
-        Kind::Export => each(names, Export),
-        Kind::CloseExport => each(names, CloseExport),
-        Kind::Disable => each(names, Disable),
-        Kind::Enable => each(names, Enable),
-        Kind::Alias => each(names, Alias),
-        Kind::Delete => each(names, Delete),
-        Kind::CancelDeletion => each(names, CancelDeletion),
-        Kind::DeleteVersion => each(names, DeleteVersion),
-        Kind::AddClient => each(parties, AddClient),
-        Kind::Revoke => each(parties, Revoke),
-        Kind::Grant => pairs(names, &Grantee::ALL, Grant),
-        Kind::AddCaller => pairs(names, &Grantee::ALL, AddCaller),
-        Kind::Ungrant => pairs(names, &Grantee::ALL, Ungrant),
-        Kind::Join => each(&[Party::Ann, Party::Eve, Party::Issuer], Join),
-        Kind::Leave => each(parties, Leave),
-        Kind::Freeze => each(targets, Freeze),
-        Kind::FreezeAlone => each(targets, FreezeAlone),
-        Kind::Thaw => each(targets, Thaw),
-        Kind::CoolOff => each(rules, CoolOff),
-        Kind::EndCoolingOff => each(rules, EndCoolingOff),
-        Kind::RequireApproval => pairs(names, scopes, RequireApproval),
-        Kind::EndApproval => pairs(names, scopes, EndApproval),
-        Kind::ApproveUse => each(names, ApproveUse),
-        Kind::RequireHybrid => vec![RequireHybrid],
-        Kind::EndHybrid => vec![EndHybrid],
-        Kind::NameOwner => vec![NameOwner],
-        Kind::EndOwner => vec![EndOwner],
-        Kind::StartRefreshRule => vec![StartRefreshRule],
-        Kind::EndRefreshRule => vec![EndRefreshRule],
-        Kind::NameReader => vec![NameReader],
-        Kind::EndReader => vec![EndReader],
-        Kind::GiveMandate => each(committees, GiveMandate),
-        Kind::RenewMandate => vec![RenewMandate],
-        Kind::EndMandate => vec![EndMandate],
-        Kind::StartBackups => vec![StartBackups],
-        Kind::RenewBackups => vec![RenewBackups],
-        Kind::StopBackups => vec![StopBackups],
-        Kind::AddNode => each(nodes, AddNode),
-        Kind::RemoveNode => each(nodes, RemoveNode),
-        Kind::ReplaceNode => each(nodes, ReplaceNode),
-        Kind::RenewNode => each(nodes, RenewNode),
-        Kind::ReplaceOperator => each(&[0, 1, 2], ReplaceOperator),
-        Kind::Seal => vec![Seal],
-    }
-}
-
-/// Returns committees of the first and of the last running nodes; 3 of 5 is the most frequent.
-fn committees(model: &Model) -> Vec<Committee> {
-    let running = model.running();
-    let shapes = [(3, 5), (3, 5), (3, 5), (2, 5), (4, 5), (2, 4), (3, 4)];
-    let mut committees = pairs(&shapes, &[false, true], |(threshold, size), from_end| {
-        let skipped = if from_end { running.count().saturating_sub(size) } else { 0 };
-        Committee { threshold, nodes: running.iter().skip(skipped).take(size).collect::<Nodes>() }
-    });
-    // A new key can do without one member.
-    let all = Committee { threshold: 3, nodes: model.nodes.iter().take(5).collect() };
-    committees.extend((all.nodes.minus(running).count() == 1).then_some(all));
-    committees.retain(|committee| committee.threshold < committee.nodes.count());
-    committees
-}
-
-fn each<A: Copy>(values: &[A], make: fn(A) -> Decision) -> Vec<Decision> {
-    values.iter().copied().map(make).collect()
-}
-
-fn pairs<A: Copy, B: Copy, T>(first: &[A], second: &[B], make: impl Fn(A, B) -> T) -> Vec<T> {
-    first.iter().flat_map(|a| second.iter().map(|b| make(*a, *b))).collect()
 }

@@ -10,7 +10,7 @@ use quorate_types::Action;
 const _: fn(&Action) -> &[Kind] = |action| match action {
     Action::CreateKey(_) => &[Create, Rotate],
     Action::ImportKey(_) => &[Import],
-    Action::RotateKey(_) => &[ScheduleRotation],
+    Action::RotateKey(_) => &[ScheduleRotation, StartRotation, EndRotation],
     Action::Reshare(_) => &[Refresh, ScheduleRefresh, Move, Drain, Repair],
     Action::ExportKey(_) => &[Export, CloseExport],
     Action::SetKeyState(_) => &[Disable, Enable, Alias, Delete, CancelDeletion, DeleteVersion],

@@ -2,12 +2,16 @@
 
 mod access;
 mod checks;
+mod cluster_file;
 mod commands;
+mod doctor;
 mod health;
+mod mistakes;
 mod orders;
 mod plans;
 mod recovery;
 mod reports;
+mod shown;
 mod stores;
 
 pub(crate) use checks::Checks;
@@ -16,9 +20,9 @@ use crate::{
     coverage::Coverage,
     failure::{Check, Failure, Result},
     model::{MONTH, Model, WAIT},
-    step::{Decision, Name, Step, User},
+    step::{Course, Decision, Step, User},
     world::{
-        World,
+        World, is_earlier_release,
         users::{Application, Data},
     },
 };
@@ -50,6 +54,8 @@ pub(crate) struct Life {
     /// Numbers the folders of custodians' seeds.
     generation: usize,
     copied_generation: usize,
+    /// `Eve` is or was the reader.
+    has_had_reader: bool,
     runtime: Runtime,
 }
 
@@ -72,7 +78,9 @@ impl Life {
             expected: Vec::new(),
             generation: 0,
             copied_generation: 0,
+            has_had_reader: false,
         };
+        life.model.is_earlier_release = is_earlier_release();
         for name in ["gateway", "eve", "issuer", "machine", "approver"] {
             let line = format!(
                 "quorate client keygen --dir {name} --name {name} --roster client/roster.json"
@@ -96,7 +104,9 @@ impl Life {
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         self.act(step)?;
-        self.check_after(step, &before)?;
+        if !step.is_edit() {
+            self.check_after(step, &before)?;
+        }
         self.coverage.count(step, &before);
         Ok(())
     }
@@ -106,8 +116,33 @@ impl Life {
             Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
                 self.decide(step, decision)
             }
-            Step::Plan(decision) => self.plan(decision),
-            Step::Reapply => self.apply_files(&self.model.lost.clone()),
+            Step::Plan(_) => {
+                self.model.revise(step);
+                self.apply(Course::Smooth)
+            }
+            Step::Rewrite
+            | Step::Edit(_)
+            | Step::Omit(_)
+            | Step::Revert(_)
+            | Step::MakeAuthoritative => {
+                self.model.revise(step);
+                Ok(())
+            }
+            Step::ExportFile => self.export_file(),
+            Step::Apply(course) => self.apply(course),
+            Step::Check => self.check_file(),
+            Step::Doctor => self.doctor(),
+            Step::Forbidden(decision) => self.order_forbidden(decision),
+            Step::Overreach(decision) => self.overreach(decision),
+            Step::Alone(decision) => self.submit_alone(decision),
+            Step::MistypeBackups => self.mistype_backups(),
+            Step::Erase(node) => {
+                self.model.foresee(step);
+                self.world
+                    .run(&format!("quorate-node erase-former --home node-{node}"))
+                    .ok()
+                    .map(drop)
+            }
             Step::Unsubmitted(decision) => {
                 self.sign_files(decision)?;
                 self.model.leave_unsubmitted(decision);
@@ -157,7 +192,8 @@ impl Life {
             self.eventually(Self::check_shares)?;
             let home = format!("operator-{}", self.model.signers(Some(waiting.decision))[1]);
             let (id, done) = (self.id_of(waiting.decision), self.done(waiting.decision));
-            let ran = self.world.quorate(&home, &format!("order resume {id}"));
+            let ran =
+                self.world.quorate(&home, &format!("order resume {id} {}", self.loss_consent()));
             // A roster must be written again if an order of its leaver has taken effect meanwhile.
             if let Decision::ReplaceOperator(seat) = waiting.decision
                 && late.contains(&self.model.operators[seat])
@@ -185,12 +221,7 @@ impl Life {
         if let Some(before) = epochs {
             self.eventually(|life| life.check_refreshed(&before))?;
         }
-        for name in Name::ALL {
-            if self.model.keys.get(&name).is_some_and(|key| key.rotation.is_some()) {
-                self.follow_schedule(name)?;
-            }
-        }
-        Ok(())
+        self.model.due_schedules().into_iter().try_for_each(|name| self.follow_schedule(name))
     }
 
     fn pass(&mut self, hours: u64) -> Result {
@@ -206,7 +237,7 @@ impl Life {
     fn eventually<T>(&mut self, check: impl Fn(&mut Self) -> Result<T>) -> Result<T> {
         for seconds in PATIENCE {
             match check(self) {
-                Err(failure) if failure.check != Check::Breach => {
+                Err(failure) if !matches!(failure.check, Check::Breach | Check::Untrue) => {
                     self.world.note(&format!("not yet: {failure}"))
                 }
                 result => return result,

@@ -11,13 +11,14 @@ mod generator;
 mod kinds;
 mod life;
 mod model;
+mod reach;
 mod run;
 mod shrink;
 mod step;
 mod world;
 
 use coverage::Coverage;
-use generator::{Generator, Theme, themes};
+use generator::{Theme, foresee, themes};
 use run::setting;
 use std::{
     collections::BTreeSet,
@@ -26,7 +27,7 @@ use std::{
 };
 
 /// The seeds of CI. They are fixed, so that an old bug stops no unrelated change.
-const SEEDS: [u64; 3] = [43, 77, 164];
+const SEEDS: [u64; 4] = [127, 162, 327, 392];
 const STEPS: u64 = 25;
 
 #[test]
@@ -134,21 +135,49 @@ fn new_node_revives_no_destroyed_key() {
     passes("destroyed");
 }
 
+#[test]
+#[ignore = "long"]
+fn restore_drops_restrictions_that_had_ended() {
+    passes("ended-restrictions");
+}
+
+#[test]
+#[ignore = "ci"]
+fn blocked_key_holds_up_no_restriction() {
+    passes("blocked-key");
+}
+
+#[test]
+#[ignore = "ci"]
+fn plans_work_after_a_removed_schedule() {
+    passes("removed-schedule");
+}
+
+#[test]
+#[ignore = "ci"]
+fn backup_of_no_key_is_not_safe() {
+    passes("empty-backup");
+}
+
+#[test]
+#[ignore = "long"]
+fn reader_is_warned_like_an_operator() {
+    passes("reader-doctor");
+}
+
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
 #[ignore = "ci"]
 fn a_soak_brings_each_decision_to_each_event() {
     let mut total = Coverage::default();
-    for seed in 0..200 {
-        let (mut generator, mut model, mut coverage) =
-            (Generator::new(seed), model::Model::new(), Coverage::default());
-        for _ in 0..100 {
-            let step = generator.next(&model);
-
-            coverage.count(step, &model);
-            model.foresee(step);
-        }
+    for seed in 0..400 {
+        let mut coverage = Coverage::default();
+        foresee(model::Model::new(), seed, 100)
+            .for_each(|(step, before)| coverage.count(step, &before));
         total.merge(&coverage);
+        if total.gaps().is_empty() {
+            break;
+        }
     }
 
     assert_eq!(total.gaps(), [], "{total}");

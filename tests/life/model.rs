@@ -3,13 +3,21 @@
 
 mod decide;
 mod events;
+mod file;
+mod mistakes;
 mod plans;
 mod possible;
+
+pub(crate) use file::{File, HISTORY, Terms};
+pub(crate) use plans::{Forecast, STAGES};
 
 use crate::step::{
     Committee, Decision, Grantee, Name, Node, Nodes, Party, Scheme, Scope, Target, User,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 /// Hours since the cluster was founded.
 pub(crate) type Hours = u64;
@@ -50,10 +58,16 @@ pub(crate) struct Model {
     pub(crate) has_refresh_rule: bool,
     /// `Eve` reads what operators read.
     pub(crate) has_reader: bool,
-    /// The operators' files state the cluster, and one plan could bring all of it back.
-    is_filed: bool,
-    /// What those files state, and the last rescue has ended.
-    pub(crate) lost: Vec<Decision>,
+    /// The revisions of the cluster's file, the newest first.
+    pub(crate) files: Vec<Rc<File>>,
+    /// The keys that a signed plan could not create.
+    pub(crate) unborn: BTreeSet<Name>,
+    /// The renewed nodes that still keep their former identity.
+    pub(crate) unerased: Nodes,
+    /// The backup order names no key that exists.
+    pub(crate) is_backup_mistyped: bool,
+    /// The binaries know neither `authoritative` nor `disabled`, and report changes only as text.
+    pub(crate) is_earlier_release: bool,
     pub(crate) mandate: Option<Mandate>,
     /// A mandate names the group, even one that waits or has ended.
     has_had_mandate: bool,
@@ -79,6 +93,8 @@ pub(crate) struct Key {
     /// The end of an open export, until which no share moves.
     pub(crate) export: Option<Hours>,
     pub(crate) rotation: Option<Rotation>,
+    /// It had a schedule before a recovery, which a renewal may take along.
+    has_former_schedule: bool,
     has_refreshes: bool,
     /// Operators have given orders about it, which outrank the holder's.
     is_overruled: bool,
@@ -105,11 +121,14 @@ pub(crate) struct Version {
     pub(crate) deletion: Option<Hours>,
 }
 
-/// A schedule for one more version, which is due within a month.
+/// A schedule of versions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rotation {
     /// A later decision may keep it from running.
     is_disturbed: bool,
+    /// It is yearly. Any other schedule has one version, which is due within a month.
+    pub(crate) is_yearly: bool,
+    since: Hours,
     pub(crate) committee: Committee,
 }
 
@@ -170,13 +189,15 @@ impl Model {
     /// Five nodes, three operators and one client.
     pub(crate) fn new() -> Self {
         let nodes = (1..=5).collect();
-        Self {
+        let mut model = Self {
             nodes,
             indices: nodes,
             operators: [1, 2, 3],
             clients: [Party::Ann].into(),
             ..Self::default()
-        }
+        };
+        model.files.push(Rc::new(model.to_file()));
+        model
     }
 
     pub(crate) fn refusal(&self, user: User, name: Name, version: &Version) -> Option<Refusal> {
@@ -269,6 +290,10 @@ impl Model {
 
     pub(crate) fn are_backups_paused(&self) -> bool {
         self.backups.is_some_and(|signers| !self.is_quorum(&signers))
+    }
+
+    pub(crate) fn backs_up_keys(&self) -> bool {
+        self.backups.is_some() && !self.are_backups_paused() && !self.is_backup_mistyped
     }
 
     pub(crate) fn is_mandate_paused(&self) -> bool {

@@ -35,10 +35,13 @@ pub(crate) fn generate(
     let total = Mutex::new((Coverage::default(), 0, Vec::new()));
     let work = || {
         while let Some(seed) = next_seed() {
-            let (begun, mut generator) = (Instant::now(), Generator::new(seed));
+            let (begun, mut generator) = (Instant::now(), Generator::new(seed, steps));
             let checks = if seed % 10 == 0 { Checks::All } else { Checks::Affected };
             let ended = live(checks, |life| {
-                (0..steps).try_for_each(|_| life.step(generator.next(&life.model)))
+                while let Some(step) = generator.next(&life.model) {
+                    life.step(step)?;
+                }
+                Ok(())
             });
             println!("seed {seed}: {} steps in {} s", ended.lines.len(), begun.elapsed().as_secs());
             report(&format!("seed-{seed}"), &ended, attempts);

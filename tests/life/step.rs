@@ -1,5 +1,9 @@
 //! The steps of a life. Their `Debug` form is the line that a failure prints and a replay reads.
 
+mod setting;
+
+pub(crate) use setting::Setting;
+
 use std::fmt;
 
 /// One thing that happens to a cluster.
@@ -9,10 +13,35 @@ pub(crate) enum Step {
     Inbox(Decision),
     /// Two operators sign its file, and submit it.
     File(Decision),
-    /// Two operators each export the cluster's file, edit it, and apply it.
+    /// Operators bring the cluster's file up to date, make one edit, and apply it.
     Plan(Decision),
-    /// After a rescue, two operators apply their files from before it.
-    Reapply,
+    /// An operator brings the file up to date.
+    Rewrite,
+    /// The same, beside `plan --export`.
+    ExportFile,
+    /// An operator writes it into the file, and applies nothing yet.
+    Edit(Decision),
+    /// An operator deletes its lines from the file.
+    Omit(Setting),
+    /// The file goes back by this many revisions.
+    Revert(usize),
+    MakeAuthoritative,
+    /// Two operators apply the file as it is.
+    Apply(Course),
+    /// CI runs `plan --check`.
+    Check,
+    /// An operator runs `doctor`, and so does the reader.
+    Doctor,
+    /// Operators order it, although the manual forbids it.
+    Forbidden(Decision),
+    /// The holder orders it, although no mandate allows it.
+    Overreach(Decision),
+    /// An operator submits its file without a second signature.
+    Alone(Decision),
+    /// Operators start backups for a name that no key has.
+    MistypeBackups,
+    /// An administrator erases what a renewal has left of a node's former identity.
+    Erase(Node),
     /// The holder of the mandate orders it.
     Holder(Decision),
     /// Two operators sign its file, and nobody submits it.
@@ -34,6 +63,26 @@ pub(crate) enum Step {
     Rescue(Confirm),
     /// All servers are lost. Custodians restore the last copy of the backup.
     Restore(Confirm),
+}
+
+impl Step {
+    /// Returns whether it changes only the cluster's file, and runs no command.
+    pub(crate) fn is_edit(self) -> bool {
+        use Step::*;
+        matches!(self, Rewrite | Edit(_) | Omit(_) | Revert(_) | MakeAuthoritative)
+    }
+}
+
+/// What happens between the proposal of a plan and its last step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Course {
+    Smooth,
+    /// The approver first compares the plan with the file's previous revision.
+    StaleApprover,
+    /// The node fails before the approval, and stays offline.
+    Outage(Node),
+    /// The node is killed while the plan is submitted. It restarts, and operators apply the file again.
+    Crash(Node),
 }
 
 /// When operators confirm a recovery.
@@ -71,6 +120,9 @@ decisions! {
     Import(Name, Scheme, Committee),
     Rotate(Name),
     ScheduleRotation(Name),
+    /// States `rotate_every`, with an interval of a year.
+    StartRotation(Name),
+    EndRotation(Name),
     Refresh(Name),
     ScheduleRefresh(Name),
     Move(Name, Committee),
@@ -142,6 +194,8 @@ impl Decision {
             | Import(name, ..)
             | Rotate(name)
             | ScheduleRotation(name)
+            | StartRotation(name)
+            | EndRotation(name)
             | Refresh(name)
             | ScheduleRefresh(name)
             | Move(name, _)
@@ -172,10 +226,18 @@ impl Decision {
         matches!(self, Freeze(Dealings(_)) | FreezeAlone(Dealings(_)) | Thaw(Dealings(_)))
     }
 
-    /// Returns whether no command but `apply` makes it.
+    /// Returns whether a life makes it only with `apply`.
     pub(crate) fn needs_plan(self) -> bool {
         use Decision::*;
-        matches!(self, StartRefreshRule | EndRefreshRule | NameReader | EndReader)
+        matches!(
+            self,
+            StartRotation(_)
+                | EndRotation(_)
+                | StartRefreshRule
+                | EndRefreshRule
+                | NameReader
+                | EndReader
+        )
     }
 
     pub(crate) fn is_roster(self) -> bool {

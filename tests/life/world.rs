@@ -1,6 +1,5 @@
 //! The real cluster: processes of nodes and a coordinator, and the commands that people run.
 
-pub(crate) mod cluster_file;
 pub(crate) mod time;
 pub(crate) mod users;
 
@@ -15,10 +14,10 @@ use std::{
     env,
     fs::{self, File},
     io::Write,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 use tempfile::TempDir;
 use time::Clock;
@@ -138,6 +137,17 @@ impl World {
         }
     }
 
+    /// Waits until a server has written to its home several times, or a command has ended.
+    pub(crate) fn await_writes(&self, home: &str, writes: usize, command: &mut Process) {
+        for _ in 0..writes {
+            let before = last_write(&self.path(home));
+            while !command.has_ended() && last_write(&self.path(home)) == before {
+                thread::sleep(Duration::from_millis(4));
+            }
+        }
+        self.note(if command.has_ended() { "the command has ended" } else { "the command runs" });
+    }
+
     pub(crate) fn stop_all(&mut self) {
         while let Some(home) = self.servers.keys().next().cloned() {
             self.stop_server(&home);
@@ -246,6 +256,23 @@ impl Ran {
     /// Returns the ID of the order that the command has made.
     pub(crate) fn order(&self) -> Result<String> {
         self.digits_after("\"order\": \"")
+    }
+}
+
+/// Returns whether `QUORATE_BIN` names binaries from before the authoritative file.
+pub(crate) fn is_earlier_release() -> bool {
+    env::var_os("QUORATE_BIN").is_some_and(|folder| {
+        let schema =
+            Command::new(Path::new(&folder).join("quorate")).args(["plan", "--schema"]).output();
+        !String::from_utf8_lossy(&schema.expect("the program starts").stdout)
+            .contains("authoritative")
+    })
+}
+
+fn last_write(path: &Path) -> Option<SystemTime> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().filter_map(|entry| last_write(&entry.path())).max(),
+        Err(_) => path.metadata().ok()?.modified().ok(),
     }
 }
 

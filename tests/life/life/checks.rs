@@ -32,8 +32,9 @@ impl Life {
 
     pub(super) fn check_after(&mut self, step: Step, before: &Model) -> Result {
         self.unchecked += 1;
+        self.has_had_reader |= self.model.has_reader;
         let may_defer = self.checks == Checks::Affected && self.unchecked < INTERVAL;
-        let Some(names) = affected(step, before).filter(|_| may_defer) else {
+        let Some(names) = affected(step, before, &self.model).filter(|_| may_defer) else {
             return self.check_all();
         };
         // After a recovery, only the list of keys has the number of a new version.
@@ -53,7 +54,7 @@ impl Life {
         self.eventually(|life| life.check_access(&Name::ALL))?;
         self.eventually(Self::check_stores)?;
         self.eventually(Self::check_status)?;
-        if self.steps.contains(&Step::Plan(Decision::NameReader)) {
+        if self.has_had_reader {
             self.eventually(Self::check_reader)?;
         }
         self.await_feed()
@@ -61,14 +62,27 @@ impl Life {
 }
 
 /// Returns the keys to which a step can change access; `None` if everything is checked after it.
-fn affected(step: Step, before: &Model) -> Option<Vec<Name>> {
+fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
     use {Step::*, Subject::*};
     let decision = match step {
-        Inbox(decision) | File(decision) | Plan(decision) | Holder(decision) | Veto(decision) => {
-            decision
+        Inbox(decision) | File(decision) | Holder(decision) | Veto(decision)
+        | Forbidden(decision) | Overreach(decision) | Alone(decision) => decision,
+        Plan(_) | Apply(_) if before.away == after.away && after.waiting.is_empty() => {
+            let changed = &before.settings() ^ &after.settings();
+            let is_affected = |name: &Name| {
+                changed.iter().any(|setting| {
+                    setting.key().map_or(setting.party().is_some(), |key| key == *name)
+                })
+            };
+            return Some(Name::ALL.into_iter().filter(is_affected).collect());
         }
-        Stop(_) | Start(_) | RestartCoordinator | Reapply => return Some(Name::ALL.into()),
-        Unsubmitted(_) | Withdrawn(_) | Fetch => return Some(Vec::new()),
+        Stop(_) | Start(_) | RestartCoordinator | Plan(_) | Apply(_) => {
+            return Some(Name::ALL.into());
+        }
+        Unsubmitted(_) | Withdrawn(_) | Fetch | Rewrite | ExportFile | Edit(_) | Omit(_)
+        | Revert(_) | MakeAuthoritative | Check | Doctor | MistypeBackups | Erase(_) => {
+            return Some(Vec::new());
+        }
         Wait | Month | Rescue(_) | Restore(_) => return None,
     };
     let subjects = before.subjects(decision);

@@ -143,7 +143,8 @@ impl Life {
             EndHybrid => "cluster hybrid --end".into(),
             NameOwner => "cluster owner --own 1,2,3 --threshold 4".into(),
             EndOwner => "cluster owner --end".into(),
-            StartRefreshRule | EndRefreshRule | NameReader | EndReader => {
+            StartRotation(_) | EndRotation(_) | StartRefreshRule | EndRefreshRule | NameReader
+            | EndReader => {
                 unreachable!("only a plan makes it")
             }
             GiveMandate(committee) => format!(
@@ -159,9 +160,13 @@ impl Life {
             RenewBackups => "backup cover".into(),
             StopBackups => "backup stop".into(),
             AddNode(node) => format!("cluster add --node-file {}", self.make_node(node)?),
-            RemoveNode(node) => format!("cluster remove {node}"),
+            RemoveNode(node) => format!("cluster remove {node} {}", self.loss_consent()),
             ReplaceNode(node) => {
-                format!("cluster replace {node} --node-file {}", self.make_node(node)?)
+                format!(
+                    "cluster replace {node} --node-file {} {}",
+                    self.make_node(node)?,
+                    self.loss_consent()
+                )
             }
             RenewNode(node) => {
                 let made = self
@@ -185,6 +190,15 @@ impl Life {
             }
             Seal => "cluster seal --yes".into(),
         })
+    }
+
+    /// With a node offline, a roster's signers cannot tell a key that was never created from a lost one.
+    pub(super) fn loss_consent(&self) -> &'static str {
+        if self.model.unborn.is_empty() || self.model.away.count() == 0 {
+            ""
+        } else {
+            "--accept-lost-keys"
+        }
     }
 
     /// The mandate fixes most of what operators state.
@@ -227,7 +241,7 @@ impl Life {
         Ok("successor/card")
     }
 
-    fn make_seeds(&self) -> Result<String> {
+    pub(super) fn make_seeds(&self) -> Result<String> {
         let folder = self.file("seeds");
         fs::create_dir(self.world.path(&folder))?;
         for name in CUSTODIANS {

@@ -1,4 +1,4 @@
-//! The last invariant: once faults end, the commands that the status advises lead back to health.
+//! The last invariant: once faults end, the commands that `doctor` advises lead back to health.
 
 use super::{
     Life,
@@ -38,7 +38,8 @@ impl Life {
     /// Returns a step that ends an absence, or a restriction that operators have meant.
     fn next_relief(&self) -> Option<Step> {
         let model = &self.model;
-        let starts = model.away.iter().map(Step::Start);
+        let starts =
+            model.away.iter().map(Step::Start).chain(model.unerased.iter().map(Step::Erase));
         let waits = model
             .stuck()
             .map(Step::Veto)
@@ -69,7 +70,7 @@ impl Life {
 
     /// Returns a warning whose advice is yet to be followed. Fails if only others are left.
     fn next_warning(&self, followed: &[Value]) -> Result<Option<Value>> {
-        let status = self.read("cluster status")?;
+        let status = self.diagnosis(&self.operator())?;
         let is_open =
             |finding: &&Value| finding["severity"] != "notice" || finding["about"] == "freezes";
         let warnings: Vec<&Value> = list(&status["findings"]).filter(is_open).collect();
@@ -80,12 +81,17 @@ impl Life {
             "the advice does not mend {}",
             warnings[0]
         );
+        ensure!(next.is_some() || status["safe"] == true, Health, "no advice is left: {status}");
         Ok(next.copied().cloned())
     }
 
     /// Runs the first command that a finding names, and fills in what it leaves to people.
     fn follow(&mut self, finding: &Value) -> Result {
-        let mend = text(&finding["mend"]);
+        if finding["remedy"]["needs_input"] == false && finding["about"] != "freezes" {
+            return self.run_as_printed(&finding["remedy"]);
+        }
+        // Earlier releases name the command only in prose.
+        let mend = finding["remedy"]["command"].as_str().unwrap_or(text(&finding["mend"]));
         let Some(advised) = commands(mend).next() else { return Ok(()) };
         let words: Vec<&str> = advised.split(' ').collect();
         let line = match words[..] {
@@ -123,6 +129,7 @@ impl Life {
                     .iter()
                     .try_for_each(|home| self.world.quorate(home, advised).ok().map(drop));
             }
+            ["backup", "cover", "--key", ..] => "backup cover --key *".into(),
             ["backup", "cover", ..] => self.command(RenewBackups)?,
             ["backup", "start", ..] | ["custodian", "keygen"] => {
                 self.generation = self.steps.len();
@@ -133,6 +140,21 @@ impl Life {
             _ => advised.into(),
         };
         self.order(&line)?.ok().map(drop)
+    }
+
+    /// Runs a remedy that needs no input. Operators only confirm it, and add their signatures.
+    fn run_as_printed(&self, remedy: &Value) -> Result {
+        let words: Vec<&str> = list(&remedy["argv"]).skip(1).map(text).collect();
+        let mut line = words.join(" ");
+        if self.world.run(&format!("quorate {line} --help")).stdout.contains("  --yes") {
+            line += " --yes";
+        }
+        self.order(&line)?.ok()?;
+        // Each signer runs these.
+        if matches!(words[..], ["mandate" | "cluster", "renew", ..]) {
+            self.world.quorate(&self.operator(), &line).ok()?;
+        }
+        Ok(())
     }
 
     /// A deletion is overdue if its signers have left, and `key show` then says to order it again.
@@ -186,7 +208,7 @@ impl Life {
             ensure!(
                 matches!(result, Ok(true)),
                 Health,
-                "the status is clean, and {name} version {number} gives {result:?}"
+                "`doctor` says SAFE, and {name} version {number} gives {result:?}"
             );
         }
         Ok(())

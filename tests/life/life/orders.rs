@@ -3,7 +3,7 @@
 use super::Life;
 use crate::{
     failure::{Result, ensure},
-    model::Subject,
+    model::{Forecast, Subject},
     step::{
         Decision::{self, *},
         Step,
@@ -12,7 +12,7 @@ use crate::{
 };
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 
-const UNPROVEN: i32 = 4;
+pub(super) const UNPROVEN: i32 = 4;
 pub(super) const WAITS: i32 = 8;
 
 impl Life {
@@ -68,8 +68,8 @@ impl Life {
         Ok(ran)
     }
 
-    fn approve(&self, home: &str, id: &str) -> Ran {
-        self.world.quorate(home, &format!("order approve {id} --yes"))
+    pub(super) fn approve(&self, home: &str, id: &str) -> Ran {
+        self.world.quorate(home, &format!("order approve {id} --yes {}", self.loss_consent()))
     }
 
     /// Returns the ID in the inbox, and the last command.
@@ -103,6 +103,10 @@ impl Life {
             _ => {}
         }
         let id = self.world.quorate(&first, &line).exits(self.done(decision))?.order()?;
+        // An order for a new key or client replaces nothing, and is shown without a listing.
+        if decision.setting().is_some() && !matches!(decision, Create(..) | AddClient(_)) {
+            self.check_shown(&id, &Forecast::new(decision))?;
+        }
         let mut ran = self.approve(&second, &id);
         if let Import(name, ..) = decision {
             ran.ok()?;
@@ -144,9 +148,18 @@ impl Life {
             written.map(|file| format!("{folder}/{}", file.file_name().display())).collect();
         files.sort();
         for file in &files {
-            self.world.quorate(&second, &format!("{} sign {file} --yes", noun(decision))).ok()?;
+            self.world
+                .quorate(&second, &self.on_file(decision, &format!("sign {file} --yes")))
+                .ok()?;
         }
         Ok(files)
+    }
+
+    fn on_file(&self, decision: Decision, action: &str) -> String {
+        match decision.is_roster() {
+            true => format!("cluster {action} {}", self.loss_consent()),
+            false => format!("order {action}"),
+        }
     }
 
     fn submit_files(&self, decision: Decision) -> Result<Ran> {
@@ -156,7 +169,7 @@ impl Life {
                 &first,
                 &format!("key import {name} --from secret --scalar --yes --order {file}"),
             ),
-            _ => self.world.quorate(&second, &format!("{} submit {file}", noun(decision))),
+            _ => self.world.quorate(&second, &self.on_file(decision, &format!("submit {file}"))),
         };
         ensure!(!files.is_empty(), Command, "{decision:?} has no file");
         let ran = submit(&files[0]);
@@ -192,10 +205,14 @@ impl Life {
                 }
             }
         }
+        self.note_veto(decision);
+        Ok(())
+    }
+
+    pub(super) fn note_veto(&mut self, decision: Decision) {
         self.model.foresee(Step::Veto(decision));
         self.waiting.retain(|(other, _)| *other != decision);
         self.expected.push(("veto", None));
-        Ok(())
     }
 
     pub(super) fn veto_id(&self, id: &str) -> Result {
@@ -213,9 +230,8 @@ impl Life {
     /// Does the administrators' part of a roster that has taken effect.
     pub(super) fn follow_roster(&mut self, decision: Decision, submitter: &str) -> Result {
         let home = match decision {
-            RenewNode(node) => {
+            RenewNode(_) => {
                 self.finish_renewals()?;
-                self.world.run(&format!("quorate-node erase-former --home node-{node}")).ok()?;
                 self.open_applications()?;
                 return self.wait_for_nodes();
             }
@@ -250,10 +266,6 @@ impl Life {
         let [from, to] = [from, to].map(|home| self.world.path(home).join("roster.json"));
         Ok(fs::copy(from, to).map(drop)?)
     }
-}
-
-fn noun(decision: Decision) -> &'static str {
-    if decision.is_roster() { "cluster" } else { "order" }
 }
 
 /// Returns whether a decision that can wait does so on the board, without an announcement.

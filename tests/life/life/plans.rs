@@ -1,67 +1,267 @@
-//! Decisions that operators make in the cluster's file, by the steps of `docs/operate/configuration-as-code.md`.
+//! `apply` and `plan --check`, and their invariants: a restriction gets through, and a check is true.
 
 use super::{
     Life,
-    orders::{WAITS, is_posting},
+    orders::{UNPROVEN, WAITS, is_posting},
+    shown::concerns,
 };
 use crate::{
     failure::{Result, ensure},
-    model::COOLING_OFF,
+    model::{Forecast, STAGES, WAIT},
     step::{
-        Committee,
+        Course,
         Decision::{self, *},
-        Grantee, Name, Nodes, Party, Scheme, Scope,
+        Node, Setting, Step,
     },
-    world::{cluster_file::ClusterFile, list, text},
+    world::{Ran, list, text},
 };
-use serde_json::{Value, json};
-use std::fs;
+use serde_json::Value;
+use std::{collections::BTreeSet, fs};
 
-/// The files of the operator who proposes, and of the one who approves.
-const FILES: [&str; 2] = ["proposer.toml", "approver.toml"];
-const MANDATE: &str = "mandates.\"shop/\"";
-const GROUP: &str = "groups.web";
+/// Not the default name, which `doctor` and the advice would read.
+const FILE: &str = "wanted.toml";
+const FAILED: i32 = 1;
+const USAGE: i32 = 2;
+const MISMATCH: i32 = 5;
 const DRIFT: i32 = 6;
 
 impl Life {
-    pub(super) fn plan(&mut self, decision: Decision) -> Result {
-        for (home, path) in self.homes(None).iter().zip(FILES) {
-            fs::remove_file(self.world.path(path)).ok();
-            self.world.quorate(home, &format!("plan --export {path}")).ok()?;
-            let mut file = ClusterFile::new(&fs::read_to_string(self.world.path(path))?);
-            // Backups that a recovery has paused need new seeds, which is no part of this decision.
-            if self.model.backups.is_none() {
-                file.remove(|table| table.starts_with("[backup"));
-            }
-            self.edit(&mut file, decision)?;
-            fs::write(self.world.path(path), file.to_string())?;
-            self.world.note(&format!("{path}:\n{file}"));
+    /// Has one operator propose the file's plan, and another approve it.
+    pub(super) fn apply(&mut self, course: Course) -> Result {
+        self.write_file(FILE, self.model.file())?;
+        let proposed = self.apply_as(0);
+        if self.model.refuses_file() {
+            return proposed.exits(&[USAGE]).map(drop);
         }
-        self.apply_files(&[decision])
+        while let Some(decision) = self.model.taken_back() {
+            self.note_veto(decision);
+        }
+        let mut plan = self.forecast();
+        let id = proposed.order().ok().filter(|_| proposed.json()["stage"] == "open");
+        // Otherwise the command has also continued an earlier plan.
+        if self.model.unborn.is_empty() {
+            proposed.exits(self.done(Seal))?;
+            let is_needed = plan.decisions.iter().any(|decision| self.is_certain(*decision));
+            ensure!(id.is_some() || !is_needed, Drift, "nothing is proposed for {plan:?}");
+            if let Some(id) = &id {
+                self.check_shown(id, &plan)?;
+            }
+        }
+        match (course, &id) {
+            (Course::StaleApprover, Some(id)) => self.approve_with_stale_file(id)?,
+            (Course::Outage(node), _) => {
+                self.act(Step::Stop(node))?;
+                plan = self.forecast();
+            }
+            _ => {}
+        }
+        if plan.decisions.contains(&StartBackups) {
+            self.generation = self.steps.len();
+        }
+        match course {
+            Course::Crash(node) => self.approve_during_crash(&plan, node)?,
+            _ if plan.is_staged => {
+                self.apply_as(1).exits(&[self.done(Seal), &[WAITS]].concat())?;
+                self.eventually(|life| life.check_interim(&plan))?;
+                self.see_through()?;
+            }
+            _ => self.approve_plan(&plan, id)?,
+        }
+        self.expect_plan(&plan);
+        self.model.take_plan(&plan, course);
+        self.eventually(|life| life.check_applied(&plan))
     }
 
-    /// Has one operator propose, and the other approve, the plan that makes these decisions.
-    pub(super) fn apply_files(&mut self, decisions: &[Decision]) -> Result {
-        let homes = self.homes(None);
-        let apply =
-            |at: usize| self.world.quorate(&homes[at], &format!("apply {} --yes", FILES[at]));
-        let (waiting, at_once): (Vec<Decision>, Vec<_>) =
-            decisions.iter().partition(|decision| self.model.must_wait(**decision));
-        let id = apply(0).exits(self.done(Seal))?.order()?;
-        let ran = apply(1).exits(if waiting.is_empty() { self.done(Seal) } else { &[WAITS] })?;
+    fn forecast(&self) -> Forecast {
+        let plan = self.model.forecast(self.model.file()).expect("the step is possible");
+        self.world.note(&format!("{plan:?}"));
+        plan
+    }
+
+    fn apply_as(&self, signer: usize) -> Ran {
+        self.world.quorate(&self.homes(None)[signer], &format!("apply {FILE} --yes"))
+    }
+
+    fn is_certain(&self, decision: Decision) -> bool {
+        decision.setting().is_none_or(|(setting, _)| !self.model.is_uncertain(setting))
+    }
+
+    fn approve_with_stale_file(&self, id: &str) -> Result {
+        self.write_file("stale.toml", &self.model.files[1])?;
+        let line = format!("order approve {id} --file stale.toml --yes");
+        let ran = self.world.quorate(&self.operator(), &line);
+        ensure!(ran.code == MISMATCH, Shown, "the approver's file differs from the plan: {ran:?}");
+        Ok(())
+    }
+
+    fn approve_plan(&mut self, plan: &Forecast, id: Option<String>) -> Result {
+        let Some(id) = id else { return Ok(()) };
+        let waiting = match plan.decisions[..] {
+            [only] if self.model.must_wait(only) => Some(only),
+            _ => None,
+        };
+        let ran = self.apply_as(1).exits(match waiting {
+            Some(rule) if is_posting(rule) && !self.model.is_whole() => &[WAITS, UNPROVEN],
+            Some(_) => &[WAITS],
+            None if plan.blocked.is_empty() => self.done(Seal),
+            None if self.model.unborn.is_empty() => &[FAILED, UNPROVEN],
+            None => &[0, FAILED, UNPROVEN],
+        })?;
         ensure!(
             ran.stderr.contains(&format!("PLAN {}", &id[..8])),
             Command,
             "the second `apply` does not approve plan {id}"
         );
-        at_once.into_iter().for_each(|decision| self.expect(decision, None, false));
-        for decision in waiting {
+        if let Some(decision) = waiting {
             let id = self.eventually(|life| life.newly_waiting(decision))?;
             self.waiting.push((decision, id));
-            self.expect(decision, None, !is_posting(decision));
         }
-        self.model.take_plan(decisions);
-        self.eventually(Self::check_plan_is_empty)
+        Ok(())
+    }
+
+    /// Kills a node while the last signer's command submits the plan.
+    fn approve_during_crash(&mut self, plan: &Forecast, node: Node) -> Result {
+        let line = format!("quorate --home {} apply {FILE} --yes", self.operator());
+        let (mut command, home) = (self.world.spawn(&line), format!("node-{node}"));
+        self.world.await_writes(
+            &home,
+            1 + self.steps.len() % (2 * plan.decisions.len()),
+            &mut command,
+        );
+        self.world.stop_server(&home);
+        self.world.finish(command).exits(&[0, FAILED, UNPROVEN, DRIFT, WAITS])?;
+        self.eventually(|life| life.check_interim(plan))?;
+        self.world.start_server(&home);
+        self.wait_for_nodes()?;
+        self.see_through()
+    }
+
+    /// Waits and applies the file again, until nothing is left of its plan.
+    fn see_through(&mut self) -> Result {
+        for _ in 0..=STAGES {
+            if !self.model.cooling.is_empty() {
+                self.pass(WAIT)?;
+                self.model.pass(WAIT);
+                self.eventually(Self::check_nothing_is_due)?;
+            }
+            let mut ran = self.apply_as(0);
+            if ran.json()["stage"] == "open" {
+                ran = self.apply_as(1);
+            }
+            let ran = ran.exits(&[self.done(Seal), &[WAITS]].concat())?;
+            if ran.code != WAITS && list(&ran.json()["waiting"]).next().is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_interim(&mut self, plan: &Forecast) -> Result {
+        for (name, key) in &self.model.keys {
+            let data = self.data.get_mut(&key.newest().birth);
+            let Some(data) = data.filter(|data| data.bytes.is_some() || key.scheme.signs()) else {
+                continue;
+            };
+            for (user, refusal) in self.model.interim(plan, *name) {
+                let client = &self.applications[&user].client;
+                let result = self.runtime.block_on(data.open(client, key.scheme));
+                if let Some(why) = refusal {
+                    ensure!(
+                        result.is_err(),
+                        Breach,
+                        "during a plan, {name} serves {user:?} in spite of {why:?}"
+                    );
+                } else {
+                    ensure!(
+                        matches!(result, Ok(true)),
+                        Served,
+                        "during a plan, {user:?} loses {name}: {result:?}"
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Expects an event for each subject. A new key's settings can be part of its creation.
+    fn expect_plan(&mut self, plan: &Forecast) {
+        let mut subjects = BTreeSet::new();
+        for &decision in &plan.decisions {
+            let is_own_order = match decision {
+                Create(name, ..) => !self.model.unborn.contains(&name),
+                _ => decision.key().is_none_or(|name| self.model.keys.contains_key(&name)),
+            };
+            if is_own_order
+                && self.is_certain(decision)
+                && subjects.insert(self.model.subjects(decision))
+            {
+                let waits = self.waiting.iter().any(|(waiting, _)| *waiting == decision);
+                self.expect(decision, None, waits && !is_posting(decision));
+            }
+        }
+    }
+
+    /// Nothing is left to propose, except for the keys that an offline node blocks.
+    fn check_applied(&self, forecast: &Forecast) -> Result {
+        let blocked = &forecast.blocked;
+        let (ran, model) = (self.check_as(&self.operator())?, &self.model);
+        let plan = ran.json();
+        for change in list(&plan["changes"]) {
+            ensure!(!blocked.is_empty(), Drift, "after `apply`, the plan has {change}");
+            let is_blocked = match self.model.is_earlier_release {
+                true => blocked.iter().any(|name| change.to_string().contains(&name.to_string())),
+                false => {
+                    Setting::all().into_iter().any(|s| forecast.holds_up(s) && concerns(change, s))
+                }
+            };
+            ensure!(is_blocked, Restriction, "the new keys {blocked:?} hold up {change}");
+        }
+        // An authoritative file may also be asked to list what the model does not follow.
+        let is_complete = !model.file().is_authoritative
+            || model.unborn.is_empty()
+                && model.keys.keys().all(|name| model.file().has(Setting::Key(*name)));
+        let is_settled = model.drift().is_none() && model.waiting.is_empty() && is_complete;
+        let is_unknown = model.away.count() > 0 && list(&plan["unknown"]).next().is_some();
+        ensure!(
+            ran.code == 0 || !is_settled || is_unknown,
+            Drift,
+            "after `apply`, the check fails: {plan}"
+        );
+        Ok(())
+    }
+
+    /// Runs `plan --check`, as the reader if there is one.
+    pub(super) fn check_file(&mut self) -> Result {
+        self.write_file(FILE, self.model.file())?;
+        let home = if self.model.has_reader { "eve".into() } else { self.operator() };
+        self.eventually(|life| life.check_as(&home)).map(drop)
+    }
+
+    fn check_as(&self, home: &str) -> Result<Ran> {
+        let ran = self.world.quorate(home, &format!("plan {FILE} --check")).exits(&[0, DRIFT])?;
+        let (drift, waiting) = (self.model.drift(), &self.model.waiting);
+        ensure!(
+            ran.code == DRIFT || drift.is_none() && waiting.is_empty(),
+            Untrue,
+            "`plan --check` passes in spite of {drift:?} and {waiting:?}"
+        );
+        Ok(ran)
+    }
+
+    /// An exported file asks for no change that the model's own would not.
+    pub(super) fn export_file(&mut self) -> Result {
+        let path = self.file("export");
+        self.world.quorate(&self.operator(), &format!("plan --export {path}")).ok()?;
+        self.model.revise(Step::ExportFile);
+        let plan = self.world.quorate(&self.operator(), &format!("plan {path}")).ok()?.json();
+        let own = self.model.forecast(self.model.file());
+        ensure!(
+            list(&plan["changes"]).next().is_none()
+                || own.is_none_or(|own| !own.decisions.is_empty()),
+            Drift,
+            "an exported file has the plan {plan}"
+        );
+        Ok(())
     }
 
     /// Returns the ID under which a decision of the last plan waits.
@@ -78,18 +278,6 @@ impl Life {
         Ok(found.map_or("", |order| text(&order["order"])).into())
     }
 
-    /// Nothing is left to propose, and only what cools off counts as drift.
-    fn check_plan_is_empty(&mut self) -> Result {
-        let ran = self.world.quorate(&self.operator(), &format!("plan {} --check", FILES[0]));
-        let plan = ran.exits(if self.model.waiting.is_empty() { &[0] } else { &[DRIFT] })?.json();
-        ensure!(
-            plan["changes"] == json!([]) && plan["by_hand"] == json!([]),
-            Status,
-            "after `apply`, the plan is {plan}"
-        );
-        Ok(())
-    }
-
     /// `Eve` can read the whole cluster exactly while she is its reader.
     pub(super) fn check_reader(&mut self) -> Result {
         fs::remove_file(self.world.path("reader.toml")).ok();
@@ -104,125 +292,5 @@ impl Life {
             );
         }
         Ok(())
-    }
-
-    fn edit(&self, file: &mut ClusterFile, decision: Decision) -> Result {
-        let table = &decision.key().map_or("rules".into(), |name| format!("keys.{name}"));
-        let key_of = |party: Party| json!(self.identities[&party.to_string()].split('=').nth(1));
-        match decision {
-            Create(_, scheme, committee) => {
-                let absent = u8::from(self.model.does_without_member(decision));
-                file.set("defaults", "acknowledge_fragile", true);
-                file.set(table, "allow_absent", absent);
-                file.set(table, "threshold", committee.threshold);
-                file.set(table, "nodes", self.node_names(committee.nodes)?);
-                file.set(table, "exportable", scheme == Scheme::Decrypt);
-                file.set(table, "hybrid", scheme.is_hybrid());
-                let (name, value) = suite(scheme);
-                file.set(table, name, json!(value));
-                file.list(table, "clients", "client", true);
-            }
-            AddClient(party) => file.set("clients", &party.to_string(), key_of(party)),
-            Revoke(party) => {
-                self.strike(file, party);
-                file.set("revoked", &party.to_string(), key_of(party));
-            }
-            Grant(name, to) | AddCaller(name, to) | Ungrant(name, to) => {
-                let mut grants = self.model.after(decision).keys[&name].grants.clone();
-                grants.retain(|other| other.party() == to.party());
-                set_grants(file, table, to, &Vec::from_iter(grants));
-            }
-            Join(Party::Issuer) => {
-                let terms = format!("{{ key = {}, longest = \"1d\" }}", key_of(Party::Issuer));
-                file.set(GROUP, "issuers.issuer", terms);
-            }
-            Leave(Party::Issuer) => file.unset(GROUP, "issuers.issuer"),
-            Join(party) => file.list(GROUP, "members", &party.to_string(), true),
-            Leave(party) => file.list(GROUP, "members", &party.to_string(), false),
-            CoolOff(_) => file.set(table, "cooling_off", json!(format!("{COOLING_OFF}h"))),
-            EndCoolingOff(_) => file.set(table, "cooling_off", json!("off")),
-            RequireApproval(_, scope) => {
-                let group = (scope == Scope::Group).then(|| "group = \"web\"".into());
-                let lines = group.into_iter().chain(["approvers = [\"approver\"]".into()]);
-                file.push(&format!("{table}.approvals"), lines);
-            }
-            EndApproval(_, scope) => file.remove(|rule| {
-                rule.starts_with(&format!("[[{table}.approvals]]"))
-                    && rule.contains("group = ") == (scope == Scope::Group)
-            }),
-            RequireHybrid | EndHybrid => file.set(table, "hybrid", decision == RequireHybrid),
-            NameOwner => {
-                file.set(table, "own_nodes", self.node_names((1..=3).collect())?);
-                file.set(table, "own_threshold", 4);
-            }
-            EndOwner => file.set(table, "own_nodes", "[]"),
-            StartRefreshRule => file.set(table, "refresh_every", json!("30d")),
-            EndRefreshRule => file.set(table, "refresh_every", json!("off")),
-            NameReader | EndReader => file.list(table, "readers", "eve", decision == NameReader),
-            GiveMandate(committee @ Committee { threshold, nodes }) => {
-                file.set(MANDATE, "client", json!("client"));
-                file.set(MANDATE, "quota", 20);
-                file.set(MANDATE, "grant_within", json!("web"));
-                file.set(MANDATE, "threshold", threshold);
-                file.set(MANDATE, "committees", json!([self.node_names(nodes)?]));
-                file.set(MANDATE, "allow_absent", committee.mandated_absences());
-                file.set(MANDATE, "acknowledge_fragile", true);
-            }
-            EndMandate => file.set(MANDATE, "quota", 0),
-            _ => unreachable!("the model plans only what a file states"),
-        }
-        Ok(())
-    }
-
-    /// Takes a client out of every place that names it.
-    fn strike(&self, file: &mut ClusterFile, party: Party) {
-        let client = &party.to_string();
-        file.unset("clients", client);
-        file.list("rules", "readers", client, false);
-        file.list(GROUP, "members", client, false);
-        file.remove(|table| table.contains(&format!("client = \"{client}\"")));
-        for (name, key) in &self.model.keys {
-            if *name != Name::Shop && key.deletion.is_none() {
-                file.list(&format!("keys.{name}"), "clients", client, false);
-            }
-        }
-    }
-
-    fn node_names(&self, nodes: Nodes) -> Result<Value> {
-        let status = self.read("cluster status")?;
-        let name = |node| list(&status["nodes"]).find(|shown| shown["node"] == node);
-        Ok(nodes.iter().filter_map(name).map(|shown| shown["name"].clone()).collect())
-    }
-}
-
-/// States which grants a key has for the client or the group of `to`.
-fn set_grants(file: &mut ClusterFile, table: &str, to: Grantee, grants: &[Grantee]) {
-    match to.party() {
-        None => file.list(table, "groups", "web", !grants.is_empty()),
-        Some(Party::Gateway) => {
-            let array = format!("{table}.grants");
-            file.remove(|grant| grant.starts_with(&format!("[[{array}]]")));
-            if !grants.is_empty() {
-                let callers: Value = grants.iter().filter_map(|to| to.caller()).collect();
-                file.push(
-                    &array,
-                    ["client = \"gateway\"".into(), format!("claims.caller = {callers}")],
-                );
-            }
-        }
-        Some(party) => file.list(table, "clients", &party.to_string(), !grants.is_empty()),
-    }
-}
-
-fn suite(scheme: Scheme) -> (&'static str, &'static str) {
-    match scheme {
-        Scheme::Decrypt | Scheme::Hybrid => ("purpose", "decrypt"),
-        Scheme::Wrap | Scheme::HybridWrap => ("purpose", "wrap"),
-        Scheme::Derive => ("purpose", "derive"),
-        Scheme::Ed25519 => ("purpose", "sign"),
-        Scheme::P256 => ("suite", "ecdsa-p256"),
-        Scheme::Secp256k1 => ("suite", "ecdsa-secp256k1"),
-        Scheme::Rsa => ("suite", "rsa-2048"),
-        Scheme::RsaOaep => ("suite", "rsa-oaep-2048"),
     }
 }

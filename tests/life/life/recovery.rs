@@ -4,7 +4,7 @@ use super::{Life, commands::CUSTODIANS, reports::committee};
 use crate::{
     failure::Result,
     model::Subject,
-    step::{Confirm, Nodes, Party},
+    step::{Confirm, Name, Nodes, Party, Scope, Setting},
     world::{list, text},
 };
 use std::fs;
@@ -83,7 +83,10 @@ impl Life {
         self.eventually(|life| {
             life.world.quorate(&planner, &format!("recovery run {folder}")).ok()
         })?;
-        self.confirm(&folder, confirm)?;
+        let has_lost_signer = disks.count() == 0 && self.model.operators != [1, 2, 3];
+        let dropped =
+            if has_lost_signer { self.ended_restrictions(&folder) } else { String::new() };
+        self.confirm(&format!("{folder}{dropped}"), confirm)?;
         self.waiting.clear();
         self.discard("copy")?;
         self.expected.push(("recovery", None));
@@ -132,14 +135,54 @@ impl Life {
         Ok(codes.join(","))
     }
 
-    fn confirm(&mut self, folder: &str, confirm: Confirm) -> Result {
+    /// A restore lists an ended restriction again if a signer of its end has left. Operators read the
+    /// list before they confirm. Returns the options with which they drop those.
+    fn ended_restrictions(&self, folder: &str) -> String {
+        let shown = self.world.quorate(&self.operator(), &format!("recovery confirm {folder}"));
+        let lines = shown.stderr.lines().skip_while(|line| !line.contains("--drop takes")).skip(1);
+        let (mut entry, mut options) = (String::new(), String::new());
+        for line in lines.take_while(|line| line.starts_with(' ')).map(str::trim) {
+            match line.strip_prefix("order ").and_then(|rest| rest.split_once(',')) {
+                Some((id, _)) if self.has_ended(&std::mem::take(&mut entry)) => {
+                    options += &format!(" --drop {id}")
+                }
+                Some(_) => {}
+                None => entry += line,
+            }
+        }
+        options
+    }
+
+    fn has_ended(&self, entry: &str) -> bool {
+        let key = Name::ALL.into_iter().find(|name| entry.contains(&name.to_string()));
+        let scope = if entry.contains("group web") { Scope::Group } else { Scope::Everybody };
+        let setting = match key {
+            _ if entry.starts_with("freeze") => {
+                return !self
+                    .model
+                    .freezes
+                    .keys()
+                    .any(|target| entry.contains(&format!("{target:?}")));
+            }
+            _ if entry.starts_with("COOLING-OFF") => Setting::CoolingOff(key),
+            _ if entry.starts_with("require hybrid") => Setting::HybridRule,
+            _ if entry.starts_with("keys need one") => Setting::OwnerRule,
+            _ if entry.starts_with("a refresh") => Setting::RefreshRule,
+            Some(name) => Setting::Approval(name, scope),
+            None => return false,
+        };
+        !self.model.has(setting)
+    }
+
+    fn confirm(&mut self, arguments: &str, confirm: Confirm) -> Result {
         if confirm == Confirm::AfterEnablingKeys {
             for (name, _) in self.model.keys.iter().filter(|(_, key)| !key.is_disabled) {
                 self.order(&format!("key enable {name}"))?.ok()?;
             }
         }
         // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
-        let ([first, last], line) = (self.homes(None), format!("recovery confirm {folder} --yes"));
+        let ([first, last], line) =
+            (self.homes(None), format!("recovery confirm {arguments} --yes"));
         self.world.quorate(&first, &line).exits(&[0, 4])?;
         let report = self.world.quorate(&last, &line).ok()?.json();
         // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.

@@ -84,6 +84,7 @@ impl Life {
             }
             let key = self.model.keys.get(&name);
             let right: &[&str] = match key {
+                None if self.model.unborn.contains(&name) => &["absent", "pending"],
                 None => &["absent"],
                 Some(key) if self.model.is_past(key.deletion) => {
                     &["pending-deletion", "destroyed", "absent"]
@@ -303,7 +304,8 @@ fn event(decision: Decision) -> Option<&'static str> {
     Some(match decision {
         Import(..) => "import-key",
         Create(..) | Rotate(_) => "create-key",
-        ScheduleRotation(_) => "rotate-key",
+        ScheduleRotation(_) | StartRotation(_) => "rotate-key",
+        EndRotation(_) => "end-rotation",
         Refresh(_) | ScheduleRefresh(_) | Move(..) | Drain(..) | Repair => "reshare",
         Export(_) => "export-key",
         CloseExport(_) => "close-export",

@@ -12,7 +12,6 @@ use crate::step::{
 impl Model {
     /// Takes a decision that has all its signatures, and has reached the nodes.
     pub(crate) fn decide(&mut self, decision: Decision, is_holders: bool) {
-        self.outdate_files();
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
         let rivals = self.rivals(decision);
         for waiting in &mut self.waiting {
@@ -78,6 +77,7 @@ impl Model {
             Drain(from, _) => self.held_by(from).any(cools),
             Join(_) | Leave(_) => self.group_waits(decision, cools),
             NameOwner | StartRefreshRule | EndRefreshRule | NameReader | EndReader => false,
+            StartRotation(_) | EndRotation(_) => false,
             EndOwner => !self.cooling.is_empty(),
             EndCoolingOff(None) | EndHybrid | GiveMandate(_) | StartBackups | AddNode(_)
             | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal => {
@@ -122,6 +122,8 @@ impl Model {
             | Import(name, ..)
             | Rotate(name)
             | ScheduleRotation(name)
+            | StartRotation(name)
+            | EndRotation(name)
             | Refresh(name)
             | ScheduleRefresh(name)
             | Move(name, _)
@@ -171,14 +173,18 @@ impl Model {
     /// Returns the cluster with a decision in effect.
     pub(crate) fn after(&self, decision: Decision) -> Self {
         let mut after = self.clone();
-        after.apply(self.signed(decision));
+        after.enact(decision);
         after
+    }
+
+    pub(super) fn enact(&mut self, decision: Decision) {
+        self.apply(self.signed(decision));
     }
 
     /// Puts a decision into effect.
     pub(crate) fn apply(&mut self, Waiting { decision, signers, since, .. }: Waiting) {
         if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
-            self.key_mut(name).apply(decision, since + WEEK);
+            self.key_mut(name).apply(decision, since);
         }
         match decision {
             Freeze(Target::Dealings(node)) | FreezeAlone(Target::Dealings(node)) => {
@@ -186,12 +192,14 @@ impl Model {
             }
             RemoveNode(node) | ReplaceNode(node) | RenewNode(node) => {
                 self.suspects = self.suspects.without(node);
+                self.unerased = self.unerased.without(node);
             }
             _ => {}
         }
         match decision {
             Create(name, scheme, committee) | Import(name, scheme, committee) => {
                 self.keys.insert(name, Key::new(name, scheme));
+                self.unborn.remove(&name);
                 self.add_version(name, committee);
             }
             Rotate(name) => self.add_version(name, self.keys[&name].newest().committee),
@@ -236,9 +244,10 @@ impl Model {
             RenewMandate => self.mandate.iter_mut().for_each(|m| m.signers.extend(signers)),
             EndMandate => self.mandate = None,
             StartBackups | RenewBackups => self.backups = Some(signers),
-            StopBackups => self.backups = None,
+            StopBackups => (self.backups, self.is_backup_mistyped) = (None, false),
             RenewNode(node) => {
                 self.change_roster(decision);
+                self.unerased = self.unerased.with(node);
                 self.reshare(|_, v| v.committee.nodes.has(node).then_some(v.committee));
                 if let Some(mandate) = self.mandate.as_mut().filter(|m| m.committee.nodes.has(node))
                 {
@@ -270,7 +279,8 @@ impl Model {
             former: Vec::new(),
             alternatives: Vec::new(),
         });
-        key.rotation = None;
+        let yearly = key.rotation.filter(|rotation| rotation.is_yearly);
+        key.rotation = yearly.map(|rotation| Rotation { is_disturbed: true, ..rotation });
     }
 
     /// Gives new shares to each version for which `target` names a committee.
@@ -343,6 +353,7 @@ impl Key {
             is_exportable: scheme == Scheme::Decrypt && name != Name::Shop,
             export: None,
             rotation: None,
+            has_former_schedule: false,
             has_refreshes: false,
             is_overruled: false,
             may_skip_numbers: false,
@@ -350,12 +361,16 @@ impl Key {
     }
 
     /// Applies the part of a decision that concerns only this key.
-    fn apply(&mut self, decision: Decision, in_a_week: u64) {
+    fn apply(&mut self, decision: Decision, since: u64) {
+        let in_a_week = since + WEEK;
         match decision {
-            ScheduleRotation(_) => {
-                self.rotation =
-                    Some(Rotation { is_disturbed: false, committee: self.newest().committee })
+            ScheduleRotation(_) | StartRotation(_) => {
+                self.has_former_schedule = false;
+                let (is_yearly, committee) =
+                    (matches!(decision, StartRotation(_)), self.newest().committee);
+                self.rotation = Some(Rotation { is_disturbed: false, is_yearly, since, committee });
             }
+            EndRotation(_) => self.rotation = None,
             ScheduleRefresh(_) => self.has_refreshes = true,
             Export(_) => self.export = Some(in_a_week),
             CloseExport(_) => self.export = None,

@@ -1,22 +1,38 @@
 //! What time and recoveries do.
 
 use super::{Hours, MONTH, Model, WAIT, Waiting};
-use crate::step::{Name, Node, Scope, Step, Target};
+use crate::step::{Course, Decision, Name, Node, Scope, Step, Target};
 
 impl Model {
     /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
     pub(crate) fn foresee(&mut self, step: Step) {
         match step {
             Step::Inbox(decision) | Step::File(decision) => self.decide(decision, false),
-            Step::Plan(decision) => self.take_plan(&[decision]),
-            Step::Reapply => self.take_plan(&self.lost.clone()),
+            Step::Plan(_) => {
+                self.revise(step);
+                self.foresee_apply(Course::Smooth);
+            }
+            Step::Rewrite
+            | Step::ExportFile
+            | Step::Edit(_)
+            | Step::Omit(_)
+            | Step::Revert(_)
+            | Step::MakeAuthoritative => self.revise(step),
+            Step::Apply(course) => self.foresee_apply(course),
+            Step::Check
+            | Step::Doctor
+            | Step::Forbidden(_)
+            | Step::Overreach(_)
+            | Step::Alone(_) => {}
+            Step::MistypeBackups => {
+                self.enact(Decision::StartBackups);
+                self.is_backup_mistyped = true;
+            }
+            Step::Erase(node) => self.unerased = self.unerased.without(node),
             Step::Holder(decision) => self.decide(decision, true),
             Step::Unsubmitted(decision) => self.leave_unsubmitted(decision),
             Step::Withdrawn(_) | Step::RestartCoordinator => {}
-            Step::Veto(decision) => {
-                self.outdate_files();
-                self.waiting.retain(|waiting| waiting.decision != decision);
-            }
+            Step::Veto(decision) => self.waiting.retain(|waiting| waiting.decision != decision),
             Step::Stop(node) => self.away = self.away.with(node),
             Step::Start(node) => {
                 self.away = self.away.without(node);
@@ -26,9 +42,9 @@ impl Model {
             Step::Month => {
                 self.foresee(Step::Wait);
                 self.pass(MONTH);
-                for (name, key) in self.keys.clone() {
+                for name in self.due_schedules() {
                     if self.must_rotate(name) {
-                        self.add_version(name, key.newest().committee);
+                        self.add_version(name, self.keys[&name].newest().committee);
                     }
                     self.key_mut(name).rotation = None;
                 }
@@ -75,6 +91,11 @@ impl Model {
         }
     }
 
+    pub(crate) fn due_schedules(&self) -> Vec<Name> {
+        let due = self.keys.iter().filter(|(_, key)| key.rotation.is_some_and(|r| !r.is_yearly));
+        due.map(|(name, _)| *name).collect()
+    }
+
     /// Returns whether nothing keeps a due schedule from creating its version.
     pub(crate) fn must_rotate(&self, name: Name) -> bool {
         let key = &self.keys[&name];
@@ -92,8 +113,8 @@ impl Model {
     /// Goes back to the last copy of the backup: what is newer is lost.
     pub(crate) fn restore(&mut self) {
         let copy = self.copy.take().expect("a restore has a copy");
-        *self = Self { now: self.now, births: self.births, ..*copy };
-        self.outdate_files();
+        let (files, unborn) = (self.files.clone(), &self.unborn | &copy.unborn);
+        *self = Self { now: self.now, births: self.births, files, unborn, ..*copy };
         for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
             let lowest = version
                 .alternatives
@@ -108,12 +129,11 @@ impl Model {
 
     /// Keys, grants and rules come back on new nodes. What waited or named the old nodes ends.
     pub(crate) fn recover(&mut self) {
-        self.note_losses();
         (self.mandate, self.backups, self.copy) = (None, None, None);
         self.has_reader = false;
         self.waiting.clear();
         self.has_had_mandate = false;
-        (self.away, self.suspects) = Default::default();
+        (self.away, self.suspects, self.unerased, self.is_backup_mistyped) = Default::default();
         self.keys.retain(|_, key| key.deletion.is_none_or(|date| self.now < date));
         // What was decided about a key ends with it, and its name is free.
         self.freezes.retain(
@@ -122,6 +142,7 @@ impl Model {
         self.cooling.retain(|name| name.is_none_or(|name| self.keys.contains_key(&name)));
         for key in self.keys.values_mut() {
             key.is_disabled |= key.deletion.take().is_some();
+            key.has_former_schedule |= key.rotation.is_some();
             (key.export, key.rotation, key.has_refreshes) = (None, None, false);
             (key.is_overruled, key.may_skip_numbers) = (true, true);
             if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {

@@ -1,80 +1,292 @@
-//! Which decisions the cluster's file can state, and what it brings back after a rescue.
+//! What `apply` must do with a file, whatever has happened since that was written.
 
-use super::Model;
+use super::{File, Model, Refusal};
 use crate::step::{
+    Course,
     Decision::{self, *},
-    Name, Party,
+    Grantee, Name, Nodes, Party, Setting, Step, User,
 };
+use std::collections::BTreeSet;
 
-impl Model {
-    /// Takes the decisions of a plan that has all its signatures.
-    pub(crate) fn take_plan(&mut self, decisions: &[Decision]) {
-        decisions.iter().for_each(|decision| self.decide(*decision, false));
-        // After a recovery, backups need new seeds. And a file's schedules have no last version.
-        self.is_filed = self.backups.is_none()
-            && self.keys.values().all(|key| key.rotation.is_none())
-            && self.waiting.iter().all(|w| is_stated(w.decision) && !w.is_contested);
+/// The difference between a file and the cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Forecast {
+    pub(crate) decisions: Vec<Decision>,
+    /// The new keys that need an offline node.
+    pub(crate) blocked: BTreeSet<Name>,
+    /// A new mandate waits for those keys, since its holder could take their names.
+    defers_mandate: bool,
+    /// Its orders may wait for one another, in a sequence that the planner chooses. Operators then see
+    /// the plan through within the step.
+    pub(crate) is_staged: bool,
+}
+
+impl Forecast {
+    pub(crate) fn new(decision: Decision) -> Self {
+        Self { decisions: vec![decision], ..Self::default() }
     }
 
-    pub(super) fn outdate_files(&mut self) {
-        self.is_filed = false;
-        self.lost.clear();
-    }
-
-    /// Notes what the files state, and a recovery is about to end.
-    pub(super) fn note_losses(&mut self) {
-        let is_known = self.is_filed && self.doubts.is_empty();
-        self.outdate_files();
-        if is_known {
-            self.lost.extend(self.has_reader.then_some(NameReader));
-            self.lost.extend(self.waiting.iter().map(|waiting| waiting.decision));
-            self.lost.extend(self.mandate.as_ref().map(|mandate| GiveMandate(mandate.committee)));
-        }
-    }
-
-    pub(super) fn can_plan(&self, decision: Decision) -> bool {
-        let is_revoked = |party: Party| self.revoked.contains(&party);
-        let has_side_effects = || match decision {
-            // A file names no revoked client, so a new value also drops those.
-            Grant(name, _) | AddCaller(name, _) | Ungrant(name, _) => {
-                self.keys[&name].grants.iter().any(|to| to.party().is_some_and(is_revoked))
-            }
-            Join(_) | Leave(_) => self.bound.iter().copied().any(is_revoked),
-            // A mandate in the file follows the rule.
-            RequireHybrid | EndHybrid => self.has_had_mandate,
-            _ => false,
-        };
-        is_stated(decision)
-            && self.can_decide(decision)
-            && self.rivals(decision).is_empty()
-            && !has_side_effects()
-            // Any plan would renew these.
-            && !self.is_mandate_paused()
-            && !self.are_backups_paused()
-            // The test knows neither which of two grants wins, nor the IDs of all orders of a drain.
-            && self.waiting.iter().all(|w| !w.is_contested && !matches!(w.decision, Drain(..)))
-    }
-
-    pub(super) fn can_reapply(&self) -> bool {
-        // The test tells what waits apart only by whether it is the mandate.
-        let others = self.lost.iter().filter(|lost| !matches!(lost, NameReader | GiveMandate(_)));
-        !self.lost.is_empty()
-            && others.count() <= 1
-            && self.lost.iter().all(|lost| self.can_plan(*lost))
+    /// Returns whether a setting may wait for a key that cannot be created.
+    pub(crate) fn holds_up(&self, setting: Setting) -> bool {
+        setting.key().is_some_and(|name| self.blocked.contains(&name))
+            || setting == Setting::Mandate && self.defers_mandate
     }
 }
 
-/// Returns whether an edit of the file makes exactly this decision.
-fn is_stated(decision: Decision) -> bool {
-    // The file leaves applications' keys alone.
-    decision.key() != Some(Name::Shop)
-        && match decision {
-            Create(_, scheme, _) => !scheme.is_rsa(),
-            AddClient(_) | Revoke(_) | Grant(..) | AddCaller(..) | Ungrant(..) | Join(_)
-            | Leave(_) | CoolOff(_) | EndCoolingOff(_) | RequireApproval(..) | EndApproval(..)
-            | RequireHybrid | EndHybrid | NameOwner | EndOwner | GiveMandate(_) | EndMandate => {
-                true
-            }
-            _ => decision.needs_plan(),
+/// The cooling-off times that a staged plan gets: for temporary grants, the changes, and rules' ends.
+pub(crate) const STAGES: u64 = 3;
+
+impl Model {
+    pub(super) fn can_apply(&self, course: Course) -> bool {
+        if self.refuses_file() {
+            return course == Course::Smooth;
         }
+        if let Some(decision) = self.taken_back() {
+            let mut vetoed = self.clone();
+            vetoed.foresee(Step::Veto(decision));
+            return course == Course::Smooth && vetoed.can_apply(course);
+        }
+        let Some(plan) = self.forecast(self.file()) else { return false };
+        let is_fresh =
+            !plan.decisions.is_empty() && plan.blocked.is_empty() && self.unborn.is_empty();
+        match course {
+            Course::Smooth => true,
+            Course::StaleApprover => {
+                let stale = self.files.get(1).and_then(|file| self.forecast(file));
+                is_fresh && stale.is_some_and(|stale| self.differ(&plan, &stale))
+            }
+            Course::Outage(node) => {
+                let later = Self { away: self.away.with(node), ..self.clone() };
+                is_fresh && self.can_stop(node) && later.forecast(self.file()).is_some()
+            }
+            Course::Crash(node) => {
+                is_fresh
+                    && self.can_stop(node)
+                    && self.is_whole()
+                    && self.waiting.is_empty()
+                    && self.file().keys.values().all(|terms| !terms.allows_absence)
+            }
+        }
+    }
+
+    /// Returns a waiting decision whose opposite the file states. `apply` stops it.
+    pub(crate) fn taken_back(&self) -> Option<Decision> {
+        let uncontested = self.waiting.iter().filter(|waiting| !waiting.is_contested);
+        uncontested
+            .map(|waiting| waiting.decision)
+            .find(|decision| {
+                decision
+                    .setting()
+                    .is_some_and(|(setting, is_on)| self.file().wants(setting) == Some(!is_on))
+            })
+            .filter(|_| !self.refuses_file() && !self.is_earlier_release)
+    }
+
+    fn differ(&self, one: &Forecast, other: &Forecast) -> bool {
+        let [one, other] = [one, other].map(|plan| self.finally(&plan.decisions).settings());
+        one.symmetric_difference(&other).any(|setting| !self.is_uncertain(*setting))
+    }
+
+    /// Returns `None` if the model does not know what a file does.
+    pub(crate) fn forecast(&self, file: &File) -> Option<Forecast> {
+        // The test knows neither which of two grants wins, nor the IDs of all orders of a drain.
+        if self.waiting.iter().any(|w| w.is_contested || matches!(w.decision, Drain(..)))
+            || !self.can_read(file)
+        {
+            return None;
+        }
+        let (mut plan, mut state, mut waits) = (Forecast::default(), self.expected(), false);
+        for setting in Setting::all() {
+            if plan.holds_up(setting) {
+                continue;
+            }
+            let Some(decision) = state.toward(file, setting) else { continue };
+            if !self.rivals(decision).is_empty() {
+                return None;
+            }
+            if let Create(name, ..) = decision
+                && state.is_blocked(decision, file)
+                && !file.has(Setting::CoolingOff(Some(name)))
+            {
+                plan.blocked.insert(name);
+                continue;
+            }
+            // What still waits has ended no rule yet.
+            let is_early = !self.waiting.is_empty() && !self.can_decide(decision);
+            if is_early || state.is_blocked(decision, file) || !state.can_plan(decision) {
+                return None;
+            }
+            if matches!(decision, GiveMandate(_)) && !plan.blocked.is_empty() {
+                plan.defers_mandate = true;
+                continue;
+            }
+            waits |= state.must_wait(decision);
+            plan.is_staged |= self.may_wait(decision);
+            plan.decisions.push(decision);
+            state.enact(decision);
+        }
+        waits |= !self.waiting.is_empty() && plan.decisions.iter().any(|d| self.must_wait(*d));
+        plan.is_staged |= waits && plan.decisions.len() + plan.blocked.len() > 1;
+        (!plan.is_staged || self.waiting.is_empty() && plan.blocked.is_empty()).then_some(plan)
+    }
+
+    /// Returns whether the nodes, clients and kinds of keys that a file names are the cluster's.
+    fn can_read(&self, file: &File) -> bool {
+        let mandate = file.mandate.filter(|_| file.has(Setting::Mandate));
+        let mut committees = file.keys.values().map(|terms| terms.committee).chain(mandate);
+        committees.all(|committee| committee.nodes.is_within(self.nodes))
+            && (!file.has(Setting::OwnerRule) || (1..=3).all(|node| self.nodes.has(node)))
+            && file.keys.iter().all(|(name, terms)| {
+                self.keys.get(name).map_or(!terms.scheme.is_rsa(), |key| key.scheme == terms.scheme)
+            })
+            && Party::ALL.into_iter().all(|party| match file.wants(Setting::Client(party)) {
+                Some(true) => !self.revoked.contains(&party),
+                Some(false) => self.clients.contains(&party),
+                None => true,
+            })
+    }
+
+    /// Returns the decision that makes one setting as a file states it.
+    fn toward(&self, file: &File, setting: Setting) -> Option<Decision> {
+        use Setting::*;
+        let is_on = file.wants(setting)?;
+        let either = |on, off| if is_on { on } else { off };
+        Some(match setting {
+            Mandate if is_on && !self.has_mandate_of(file) => GiveMandate(file.mandate?),
+            Backups if is_on && self.has(Backups) && !self.backs_up_keys() => RenewBackups,
+            Schedule(name) if is_on && self.is_uncertain(setting) => StartRotation(name),
+            Schedule(name) if is_on && self.keys[&name].rotation.is_some_and(|r| !r.is_yearly) => {
+                StartRotation(name)
+            }
+            _ if is_on == self.has(setting) => return None,
+            _ if setting.party().is_some_and(|party| self.revoked.contains(&party)) => return None,
+            Granted(name, to) => {
+                // The gateway has one grant for both of its callers.
+                let mut callers = Grantee::ALL.into_iter().filter(|c| c.party() == to.party());
+                match callers.find(|other| *other != to && file.has(Granted(name, *other))) {
+                    Some(other) if !is_on => Grant(name, other),
+                    Some(other) if self.has(Granted(name, other)) => AddCaller(name, to),
+                    _ => either(Grant(name, to), Ungrant(name, to)),
+                }
+            }
+            Key(name) => Create(name, file.keys[&name].scheme, file.keys[&name].committee),
+            Client(party) => either(AddClient(party), Revoke(party)),
+            Backups => either(StartBackups, StopBackups),
+            HybridRule => either(RequireHybrid, EndHybrid),
+            OwnerRule => either(NameOwner, EndOwner),
+            RefreshRule => either(StartRefreshRule, EndRefreshRule),
+            Reader => either(NameReader, EndReader),
+            Approval(name, scope) => either(RequireApproval(name, scope), EndApproval(name, scope)),
+            Member(party) => either(Join(party), Leave(party)),
+            Disabled(name) => either(Disable(name), Enable(name)),
+            Schedule(name) => either(StartRotation(name), EndRotation(name)),
+            Mandate => EndMandate,
+            CoolingOff(name) => either(CoolOff(name), EndCoolingOff(name)),
+        })
+    }
+
+    fn can_plan(&self, decision: Decision) -> bool {
+        match decision {
+            // A file can also take one of two callers out, and replace a mandate.
+            Grant(name, _) => self.keys[&name].deletion.is_none(),
+            GiveMandate(_) => Self { mandate: None, ..self.clone() }.can_decide(decision),
+            RenewBackups => self.is_whole(),
+            _ => self.can_decide(decision),
+        }
+    }
+
+    fn is_blocked(&self, decision: Decision, file: &File) -> bool {
+        let Create(name, _, committee) = decision else { return false };
+        let does_without = file.keys[&name].allows_absence && self.does_without_member(decision);
+        !committee.nodes.is_within(self.running())
+            && !does_without
+            && Self { away: Nodes::default(), ..self.clone() }.can_decide(decision)
+    }
+
+    /// Returns whether a wait depends on the form that the planner gives to a decision.
+    fn may_wait(&self, decision: Decision) -> bool {
+        !self.cooling.is_empty()
+            && match decision {
+                Create(name, ..) => self.unborn.contains(&name),
+                RequireApproval(name, _) => !self.keys.contains_key(&name),
+                GiveMandate(_) => self.mandate.is_some(),
+                RenewBackups => self.is_backup_mistyped,
+                _ => false,
+            }
+    }
+
+    pub(super) fn foresee_apply(&mut self, course: Course) {
+        while let Some(decision) = self.taken_back() {
+            self.foresee(Step::Veto(decision));
+        }
+        if let Course::Outage(node) = course {
+            self.away = self.away.with(node);
+        }
+        if let Some(plan) = self.forecast(self.file()) {
+            self.take_plan(&plan, course);
+        }
+    }
+
+    /// Takes a plan that has all its signatures.
+    pub(crate) fn take_plan(&mut self, plan: &Forecast, course: Course) {
+        let is_finished = plan.is_staged || matches!(course, Course::Crash(_));
+        for decision in &plan.decisions {
+            self.decide(*decision, false);
+            if is_finished && let Some(waiting) = self.waiting.pop() {
+                self.apply(waiting);
+            }
+        }
+
+        self.is_backup_mistyped &= !plan.decisions.contains(&RenewBackups);
+        self.unborn.extend(&plan.blocked);
+        // A file names no revoked client, so a plan may drop what those were left with.
+        let is_kept = |party: &Party| !self.revoked.contains(party);
+        self.members.retain(is_kept);
+        self.bound.retain(is_kept);
+        for key in self.keys.values_mut() {
+            key.grants.retain(|to| to.party().iter().all(is_kept));
+        }
+    }
+
+    /// Returns the cluster with the waiting decisions in effect that a file can state.
+    pub(crate) fn expected(&self) -> Self {
+        let mut later = self.clone();
+        let waiting = std::mem::take(&mut later.waiting).into_iter();
+        waiting.filter(|w| w.decision.setting().is_some()).for_each(|w| later.apply(w));
+        later
+    }
+
+    /// Returns the cluster right after these decisions are submitted.
+    pub(crate) fn immediately(&self, decisions: &[Decision]) -> Self {
+        let mut after = self.clone();
+        decisions.iter().for_each(|decision| after.decide(*decision, false));
+        after
+    }
+
+    /// Returns the cluster once these decisions are in effect.
+    pub(crate) fn finally(&self, decisions: &[Decision]) -> Self {
+        let mut after = self.clone();
+        decisions.iter().for_each(|decision| after.enact(*decision));
+        after
+    }
+
+    /// Returns whom a key must refuse or serve while a plan is unfinished. Restrictions act, what cools
+    /// off does not, and nobody loses what both states give.
+    pub(crate) fn interim(&self, plan: &Forecast, name: Name) -> Vec<(User, Option<Refusal>)> {
+        let states = [self, &self.immediately(&plan.decisions), &self.finally(&plan.decisions)];
+        let refusals = |user| states.map(|s| s.refusal(user, name, s.keys[&name].newest()));
+        // A user who changes from one grant to another keeps the old one meanwhile, and so may others.
+        let changes_grant = |user| refusals(user) == [None, Some(Refusal::NotGranted), None];
+        let is_bridged = |user: User| {
+            let party = user.party().unwrap_or(Party::Issuer);
+            self.members.contains(&party) && plan.decisions.iter().any(|d| matches!(d, Grant(..)))
+        };
+        let verdict = |user| match refusals(user) {
+            [None, _, Some(Refusal::NotGranted)] if plan.is_staged && is_bridged(user) => None,
+            [_, _, Some(why)] | [Some(_), Some(why), None] => Some((user, Some(why))),
+            [None, None, None] => Some((user, None)),
+            _ => (changes_grant(user) && user != User::Group).then_some((user, None)),
+        };
+        User::ALL.into_iter().filter_map(verdict).collect()
+    }
 }

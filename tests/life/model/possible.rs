@@ -4,9 +4,9 @@
 
 use super::{Key, Model, Refusal, Subject, Version};
 use crate::step::{
-    Committee,
+    Committee, Course,
     Decision::{self, *},
-    Grantee, Name, Node, Nodes, Party, Scheme, Step, Target, User,
+    Grantee, Name, Node, Nodes, Party, Scheme, Setting, Step, Target, User,
 };
 
 /// Bounds the cost of the checks after each step.
@@ -18,9 +18,33 @@ impl Model {
     pub(crate) fn is_possible(&self, step: Step) -> bool {
         match step {
             Step::Inbox(Create(Name::Shop, ..)) => false,
+            // Only a file states all that an unfinished plan may have left under a name.
+            Step::Inbox(decision)
+            | Step::File(decision)
+            | Step::Unsubmitted(decision)
+            | Step::Withdrawn(decision)
+                if decision.key().is_some_and(|name| self.unborn.contains(&name)) =>
+            {
+                false
+            }
             Step::Inbox(decision) => !decision.needs_plan() && self.can_decide(decision),
-            Step::Plan(decision) => self.can_plan(decision),
-            Step::Reapply => self.can_reapply(),
+            Step::Plan(_)
+            | Step::Rewrite
+            | Step::ExportFile
+            | Step::Edit(_)
+            | Step::Omit(_)
+            | Step::Revert(_)
+            | Step::MakeAuthoritative => self.can_revise(step),
+            Step::Apply(course) => self.can_apply(course),
+            Step::Check => self.forecast(self.file()).is_some(),
+            Step::Forbidden(decision) => self.forbids(decision),
+            Step::Overreach(decision) => self.exceeds_mandate(decision),
+            Step::Alone(decision) => {
+                matches!(decision, Grant(_, Grantee::Eve | Grantee::Group) | Join(_) | Enable(_))
+                    && self.can_decide(decision)
+            }
+            Step::MistypeBackups => self.cooling.is_empty() && self.can_decide(StartBackups),
+            Step::Erase(node) => self.unerased.minus(self.away).has(node),
             // One file moves one version.
             Step::File(Move(name, _) | Refresh(name))
             | Step::Unsubmitted(Move(name, _) | Refresh(name))
@@ -38,25 +62,55 @@ impl Model {
             Step::Veto(decision) => {
                 self.waiting.iter().any(|w| w.decision == decision && !w.is_contested)
             }
-            Step::Stop(node) => {
-                self.running().has(node)
-                    && self.away.count() < 2
-                    && self.running().count() > 3
-                    && self.can_lose(node)
-            }
+            Step::Stop(node) => self.can_stop(node),
             Step::Start(node) => self.away.has(node),
-            Step::RestartCoordinator => true,
+            Step::RestartCoordinator | Step::Doctor => true,
             Step::Month if self.has_refresh_rule && !self.can_refresh_all() => false,
+            Step::Month if self.is_yearly_version_near() => false,
             Step::Wait | Step::Month => self.stuck().is_none(),
-            Step::Fetch => {
-                self.backups.is_some() && !self.are_backups_paused() && !self.keys.is_empty()
-            }
+            Step::Fetch => self.backs_up_keys() && !self.keys.is_empty(),
             Step::Rescue(_) => self.living().next().is_some(),
             Step::Restore(_) => self
                 .copy
                 .as_ref()
                 .is_some_and(|copy| copy.keys.values().any(|key| key.deletion.is_none())),
         }
+    }
+
+    fn can_revise(&self, step: Step) -> bool {
+        match step {
+            Step::Plan(Disable(_) | Enable(_))
+            | Step::Edit(Disable(_) | Enable(_))
+            | Step::MakeAuthoritative
+                if self.is_earlier_release =>
+            {
+                false
+            }
+            Step::Plan(decision) if decision.setting().is_none() || !self.can_decide(decision) => {
+                false
+            }
+            Step::Plan(_) => {
+                let mut edited = self.clone();
+                edited.revise(step);
+                edited.can_apply(Course::Smooth)
+            }
+            Step::Edit(decision) => self.file().can_state(decision),
+            Step::Omit(setting) => {
+                self.file().has(setting) && setting != Setting::Client(Party::Ann)
+            }
+            Step::Revert(revisions) => {
+                self.files.get(revisions).is_some_and(|f| **f != *self.file())
+            }
+            Step::MakeAuthoritative => !self.file().is_authoritative,
+            _ => true,
+        }
+    }
+
+    pub(super) fn can_stop(&self, node: Node) -> bool {
+        self.running().has(node)
+            && self.away.count() < 2
+            && self.running().count() > 3
+            && self.can_lose(node)
     }
 
     /// Returns a waiting decision that could not be carried out now, as when its nodes are away.
@@ -146,7 +200,7 @@ impl Model {
     }
 
     /// Neither side has more than three nodes, so the threshold alone decides.
-    fn owner_allows(&self, committee: Committee) -> bool {
+    pub(super) fn owner_allows(&self, committee: Committee) -> bool {
         !self.has_owner || committee.threshold > usize::from(OWN)
     }
 
@@ -232,6 +286,8 @@ impl Model {
             _ if key.deletion.is_some() => false,
             Refresh(_) | ScheduleRefresh(_) if is_halted => false,
             Rotate(_) => can_rotate,
+            StartRotation(_) => can_rotate && !key.scheme.is_rsa(),
+            EndRotation(_) => key.rotation.is_some(),
             ScheduleRotation(_) => can_rotate && !key.scheme.is_rsa() && key.rotation.is_none(),
             Refresh(_) => {
                 let Committee { threshold, nodes } = newest.committee;
@@ -342,6 +398,7 @@ impl Model {
         };
         let mandate_follows = |committee| self.owner_allows(committee) && !self.requires_hybrid;
         self.nodes.has(node)
+            && !self.unerased.has(node)
             && !renewed.halts(self.nodes)
             && self.is_whole()
             && self.can_lose(node)
@@ -357,6 +414,12 @@ impl Model {
             && !self.waiting.iter().any(|waiting| waiting.decision.is_roster())
     }
 
+    /// The model does not follow the versions of a yearly schedule.
+    fn is_yearly_version_near(&self) -> bool {
+        let mut schedules = self.keys.values().filter_map(|key| key.rotation);
+        schedules.any(|r| r.is_yearly && r.since + 7 * super::MONTH < self.now)
+    }
+
     fn can_lose(&self, node: Node) -> bool {
         self.living().all(|(.., v)| {
             v.holders.minus(self.away).without(node).count() >= v.committee.threshold
@@ -367,7 +430,7 @@ impl Model {
         committee.nodes.is_within(self.running())
     }
 
-    fn is_client(&self, party: Party) -> bool {
+    pub(super) fn is_client(&self, party: Party) -> bool {
         self.clients.contains(&party) && !self.revoked.contains(&party)
     }
 }

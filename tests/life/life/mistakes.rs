@@ -1,0 +1,43 @@
+//! Mistaken orders. One that must be refused leaves the model as it is, so later checks find any effect.
+
+use super::{Life, orders::WAITS};
+use crate::{
+    failure::{Result, ensure},
+    step::{Decision, Step},
+    world::Ran,
+};
+
+impl Life {
+    pub(super) fn order_forbidden(&self, decision: Decision) -> Result {
+        let [first, second] = self.homes(None);
+        let proposed = self.world.quorate(&first, &self.command(decision)?);
+        let Ok(id) = proposed.order() else { return check_refused(&proposed) };
+        check_refused(&self.approve(&second, &id))?;
+        let rejected = self.world.quorate(&first, &format!("order reject {id} --reason refused"));
+        rejected.exits(self.done(Decision::Seal)).map(drop)
+    }
+
+    pub(super) fn mistype_backups(&mut self) -> Result {
+        self.order(&format!("{} --key kye-a", self.command(Decision::StartBackups)?))?.ok()?;
+        self.generation = self.steps.len();
+        self.model.foresee(Step::MistypeBackups);
+        Ok(())
+    }
+
+    pub(super) fn overreach(&self, decision: Decision) -> Result {
+        check_refused(&self.world.quorate("client", &self.holders_command(decision)?))
+    }
+
+    pub(super) fn submit_alone(&self, decision: Decision) -> Result {
+        let ([author, _], file) = (self.homes(None), self.file("order"));
+        let line = format!("{} --order-out {file}", self.command(decision)?);
+        self.world.quorate(&author, &line).ok()?;
+        check_refused(&self.world.quorate(&author, &format!("order submit {file}")))
+    }
+}
+
+fn check_refused(ran: &Ran) -> Result {
+    // A panic or a signal is no refusal.
+    ensure!((1..WAITS).contains(&ran.code), Command, "this is not refused: {ran:?}");
+    Ok(())
+}
