@@ -105,6 +105,11 @@ async fn outage_never_looks_like_an_unknown_key() {
     }
     assert_eq!(error(&cluster, "client", "--direct sign --key small")["code"], "key_unreachable");
 
+    let stalled = error(&cluster, "operator-1", "share refresh off");
+    assert_eq!(stalled["code"], "no_quorum", "{stalled}");
+    assert_eq!(stalled["fields"]["nodes"], json!(["node-1", "node-2"]));
+    assert_eq!(error(&cluster, "operator-1", "order approve deadbeef")["code"], "not_found");
+
     cluster.stop().await;
     for (home, command) in readers {
         let outage = error(&cluster, home, &format!("{command} small"));

@@ -10,6 +10,7 @@ use crate::{
 use quorate_client::{
     Error, Operator,
     admin::{AdminError, Notice, RosterChangeError},
+    error_codes::{Diagnostic, REJECTED},
     ordering::OrderingError,
 };
 use quorate_types::layer::MAX_LAYERED_COMMITTEE;
@@ -23,7 +24,7 @@ impl From<OrderingError> for Failure {
             OrderingError::Roster(error) => error.into(),
             OrderingError::Backup(error) => error.into(),
             OrderingError::Unverified(_) => Self::verification(error),
-            OrderingError::Objection(_) => Self::usage(error),
+            OrderingError::Objection(_) => Self::usage(error).diagnosed(Diagnostic::new(&REJECTED)),
             OrderingError::Shortfall { .. }
             | OrderingError::NotSpread
             | OrderingError::NotEnforced => Self::with_code(code::NO_QUORUM, error),

@@ -5,7 +5,8 @@
 
 use super::step::Taken;
 use crate::{error::Failure, io::output::tell, render, timing};
-use quorate_client::{Operator, board::Papers};
+use quorate_client::{Operator, board::Papers, error_codes::NO_QUORUM};
+use quorate_control::diagnostic::{Diagnostic, Field};
 use quorate_types::{Action, CreateKey, KeyVersion, NodeIndex, Order, absence};
 use serde_json::json;
 use std::sync::{Mutex, PoisonError};
@@ -133,5 +134,6 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
             json!({ "node": node.get(), "name": name, "reason": "unreachable" })
         })
         .collect();
-    failure
+    let names = Field::names(away.iter().map(|node| render::nodes(roster, &[*node])));
+    failure.diagnosed(Diagnostic::new(&NO_QUORUM).with("key", name).with("nodes", names))
 }

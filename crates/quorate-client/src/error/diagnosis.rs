@@ -52,6 +52,10 @@ impl Error {
             Self::Verification { culprit: Culprit::Coordinator(party), .. } => {
                 general.with("party", party)
             }
+            Self::Ceremony(_) => self.awaited_nodes().map_or(general, |nodes| {
+                Diagnostic::new(&codes::NO_QUORUM).with("nodes", Field::names(nodes))
+            }),
+            _ if self.is_unknown_order() => Diagnostic::new(&codes::NOT_FOUND),
             _ => self.lost_version().map_or(general, |(key, version)| {
                 Diagnostic::new(&codes::VERSION_LOST).with("key", &key).with("version", version)
             }),

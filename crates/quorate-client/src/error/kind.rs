@@ -172,7 +172,7 @@ impl Error {
     /// nodes and coordinators, so pause first, for [`Error::retry_after`] if that is known.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        self.kind().is_retryable()
+        self.kind().is_retryable() || self.awaited_nodes().is_some()
     }
 
     /// Returns the time until a grant's limit is reset, or the pause that a server asked for.

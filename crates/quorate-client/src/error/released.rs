@@ -3,7 +3,7 @@
 //! Programs match on all variants of `Error` and name all fields of [`Missing`], so neither can grow.
 //! No other module reads these texts. `quorate_rpc::reason` reads those of servers.
 
-use super::{Error, Missing, kind::ErrorKind};
+use super::{Error, Missing, NodeRef, kind::ErrorKind};
 use quorate_quorum::authority::OLDER_RELEASE;
 use quorate_rpc::{FaultKind, reason::Reason};
 use quorate_types::{KeyName, KeyVersion, RefusalReason};
@@ -79,6 +79,28 @@ impl Error {
         Some((words.next()?.parse().ok()?, KeyVersion::new(words.nth(1)?.parse().ok()?)?))
     }
 
+    /// Creates the error for an order that was not carried out, with the nodes that it lacks.
+    pub(crate) fn ceremony(message: &str, silent: &[NodeRef]) -> Self {
+        let nodes: Vec<String> = silent.iter().map(NodeRef::to_string).collect();
+        Self::Ceremony(match nodes.is_empty() {
+            // A message can end with a user's text, which must not pass for the list.
+            true if awaited(message).is_some() => format!("{message}."),
+            true => message.to_owned(),
+            false => format!("{message}{AWAITS}{})", nodes.join(", ")),
+        })
+    }
+
+    /// Returns the names of the nodes for whose silence a ceremony has failed.
+    pub(super) fn awaited_nodes(&self) -> Option<Vec<&str>> {
+        let Self::Ceremony(message) = self else { return None };
+        awaited(message)
+    }
+
+    /// Returns whether the inbox has no order with the caller's ID.
+    pub(super) fn is_unknown_order(&self) -> bool {
+        matches!(self, Self::Invalid(message) if message.starts_with(NO_PENDING_ORDER))
+    }
+
     /// Creates the error for a key version whose birth the newest seal voids.
     pub(crate) fn void_version(name: &KeyName, version: KeyVersion) -> Self {
         Self::Invalid(format!(
@@ -91,6 +113,13 @@ impl Error {
     pub(crate) fn internal(cause: impl std::fmt::Display) -> Self {
         Self::Invalid(format!("{INTERNAL}{cause}"))
     }
+}
+
+fn awaited(message: &str) -> Option<Vec<&str>> {
+    let (_, nodes) = message.strip_suffix(')')?.rsplit_once(AWAITS)?;
+    // Every other part is a node's jurisdictions.
+    let names = nodes.split(['(', ')']).step_by(2).flat_map(|part| part.split(','));
+    Some(names.map(str::trim).filter(|name| !name.is_empty()).collect())
 }
 
 /// Classifies an [`Error::Invalid`], of which a few are not the caller's fault.
@@ -113,6 +142,8 @@ pub(crate) const TOO_FEW_NONCES: &str = "the nodes drew nonces, but no t of them
 pub(crate) const NO_COORDINATOR: &str = "no coordinator is known: the roster names none";
 pub(crate) const NO_HOME: &str = "a client needs a home directory";
 pub(crate) const WAITS: &str = "cooling-off: ";
+pub(crate) const NO_PENDING_ORDER: &str = "no pending order begins with";
+const AWAITS: &str = " (waiting for ";
 const VOID_VERSION: &str = "the version is lost: key ";
 const INTERNAL: &str = "internal error: ";
 

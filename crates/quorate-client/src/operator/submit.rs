@@ -200,15 +200,9 @@ impl Operator {
                 what: format!("broke the ceremony: {}", last.message),
             };
         }
-        if last.waiting_for.is_empty() {
-            return Error::Ceremony(match last.message.as_str() {
-                "" => format!("it ended in step {:?}", last.step),
-                message => message.to_owned(),
-            });
-        }
-        let waiting: Vec<String> =
-            node_refs(cluster.roster(), &last.waiting_for).iter().map(NodeRef::to_string).collect();
-        Error::Ceremony(format!("{} (waiting for {})", last.message, waiting.join(", ")))
+        let unexplained = format!("it ended in step {:?}", last.step);
+        let message = if last.message.is_empty() { &unexplained } else { &last.message };
+        Error::ceremony(message, &node_refs(cluster.roster(), &last.waiting_for))
     }
 }
 

@@ -423,6 +423,7 @@ impl Ceremonies {
             Outcome::Failed { reason, culprits, .. } => Ok(OrderProgress {
                 step: "failed".into(),
                 message: refusals.explain_to_operator(reason, order, self.nodes.cluster().roster()),
+                waiting_for: silent_nodes(reason),
                 ..blamed(culprits)
             }),
         }
@@ -543,6 +544,16 @@ fn describe(progress: &Progress) -> OrderProgress {
         culprits: indices(progress.culprits.iter().map(|c| c.node)),
         number: progress.number,
         ..OrderProgress::default()
+    }
+}
+
+/// Returns the nodes for whose silence a ceremony has failed, by which callers know an outage.
+fn silent_nodes(reason: &FailReason) -> Vec<u32> {
+    match reason {
+        FailReason::Silent { nodes, .. }
+        | FailReason::FewShares { silent: nodes, .. }
+        | FailReason::Undecided { nodes, .. } => indices(nodes.iter().copied()),
+        _ => Vec::new(),
     }
 }
 

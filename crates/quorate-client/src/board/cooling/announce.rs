@@ -95,7 +95,7 @@ fn outcome(state: &CoolingOff, waiting: &Waiting) -> Error {
     if !waiting.is_open() {
         let vetoes = state.vetoes.iter().filter(|v| v.order.is_none_or(|o| o == waiting.order));
         vetoes.for_each(|veto| text += &format!("; {}: {}", veto.by, veto.reason));
-        return Error::Ceremony(text);
+        return Error::ceremony(&text, &[]);
     }
     text += &match waiting.needs_operator {
         true => format!("; then an operator runs quorate order resume {id}"),

@@ -133,7 +133,7 @@ impl Errand<'_> {
             let party = route.transport().party();
             match route.transport().submit(order, Deadline::after(CEREMONY_TIMEOUT)).await {
                 Ok(last) if last.step == "done" => return Ok((party, last)),
-                Ok(last) => return Err(Error::Ceremony(last.message)),
+                Ok(last) => return Err(Error::ceremony(&last.message, &[])),
                 Err(fault) if fault.kind == FaultKind::Unavailable => {
                     failure = Some(Error::party(&party, fault));
                 }
