@@ -175,7 +175,7 @@ fn write(
         let fields = [
             ("error", json!(failure.to_string())),
             ("exit_code", json!(failure.code)),
-            ("code", json!(failure.diagnostic().code.name)),
+            ("error_code", json!(failure.diagnostic().code.name)),
         ];
         failed.note(failure);
         encode(id, Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value))))

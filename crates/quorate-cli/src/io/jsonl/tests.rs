@@ -35,7 +35,7 @@ async fn results_and_faults_stand_in_their_lines() {
     assert_eq!(out[0], json!({"id": 7, "back": "YQ=="}));
     assert_eq!(
         out[1],
-        json!({"id": {"x": 1}, "error": "empty", "exit_code": 5, "code": "unverified"})
+        json!({"id": {"x": 1}, "error": "empty", "exit_code": 5, "error_code": "unverified"})
     );
     assert_eq!(out[7], json!({"back": "Yg=="}));
     for (at, says) in
