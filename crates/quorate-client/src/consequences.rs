@@ -145,7 +145,9 @@ pub(crate) fn losses(seen: &Observation, hearsay: &Hearsay, steps: &[Step]) -> V
     let mut found = Vec::new();
     predict_with(&seen.snapshot, steps, |before, decision, stage| {
         let own = match &decision.value {
-            Content::Order(order) => orders::losses(before, order, before.wait(decision) > 0),
+            Content::Order(order) => {
+                orders::losses([&seen.snapshot, before], order, before.wait(decision) > 0)
+            }
             Content::Notice(notice) => rules::losses(before, hearsay, notice),
             Content::Backup(order) => Vec::from_iter(rules::backup_loss(before, order)),
             Content::Roster(next) => rosters::losses(seen, &hearsay.schedules, next),

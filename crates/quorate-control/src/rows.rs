@@ -52,7 +52,29 @@ pub fn rows(now: &Snapshot, prediction: &Prediction) -> Vec<Row> {
             ..Row::remark("KEEPS", what)
         })
     });
-    merged(idle.chain(prediction.events.iter().map(|event| Row::new(&words, event))))
+    let temporary = temporary(&prediction.events);
+    let changed = prediction.events.iter().map(|event| {
+        let mut row = Row::new(&words, event);
+        row.what.extend(
+            temporary.contains(&event.change.subject).then_some(", held only while this plan runs"),
+        );
+        row
+    });
+    merged(idle.chain(changed))
+}
+
+/// Returns the subjects that exist neither before the first event nor after the last.
+fn temporary(events: &[Event]) -> BTreeSet<&Subject> {
+    let mut ends = BTreeMap::new();
+    for change in events.iter().map(|event| &event.change) {
+        ends.entry((&change.subject, change.reach)).or_insert([&change.before; 2])[1] =
+            &change.after;
+    }
+    let mut subjects = BTreeSet::from_iter(ends.keys().map(|(subject, _)| *subject));
+    for ((subject, _), _) in ends.iter().filter(|(_, ends)| ends.iter().any(|end| end.is_some())) {
+        subjects.remove(subject);
+    }
+    subjects
 }
 
 /// Describes changes that have no time. The snapshot has the names of their clients and nodes.

@@ -7,6 +7,7 @@ use crate::{
     error::{Failure, code},
     io::output::Report,
 };
+use quorate_board::Notice;
 use quorate_client::board::{FreezeTarget, Papers};
 use std::cell::RefCell;
 
@@ -41,12 +42,22 @@ pub(crate) fn note_unsubmitted(papers: &Papers, proposal: Option<String>) {
         _ => "key|client NAME".into(),
     };
     let next = if proposal.is_some() { "approve it" } else { "sign and submit the file" };
-    if let (Papers::Plan(_), None) = (papers, papers.stopgap()) {
-        let failure = Failure::with_code(
-            code::PENDING,
-            "the plan is not in effect until enough operators approve it",
-        );
-        return keep(NotInEffect { failure, proposal });
+    // A freeze is no stopgap for these.
+    let plain: Option<String> = match papers {
+        Papers::Plan(_) if papers.stopgap().is_none() => {
+            Some("the plan is not in effect until enough operators approve it".into())
+        }
+        Papers::Posting(posting) => match posting.notice() {
+            Notice::Use(_) => Some("this use is not allowed until enough approvers sign".into()),
+            Notice::Thaw(_) => {
+                Some(format!("this order is not in effect yet: enough operators must first {next}"))
+            }
+            _ => None,
+        },
+        _ => None,
+    };
+    if let Some(text) = plain {
+        return keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });
     }
     let noun = if matches!(papers, Papers::Plan(_)) { "plan" } else { "order" };
     let text = format!(

@@ -11,7 +11,12 @@ use quorate_types::{
     schedule::is_same_place,
 };
 
-pub(super) fn losses(cluster: &Snapshot, order: &Order, waits: bool) -> Vec<Consequence> {
+/// Compares an order with the cluster that it meets, after any earlier steps of its plan.
+pub(super) fn losses(
+    [start, cluster]: [&Snapshot; 2],
+    order: &Order,
+    waits: bool,
+) -> Vec<Consequence> {
     if let Action::RevokeClient { client } = &order.action {
         let unmet = rules::without_approvers(cluster, |a| a.key == *client, Onset::AtOnce);
         return [revocation(cluster, client), unmet].concat();
@@ -20,7 +25,9 @@ pub(super) fn losses(cluster: &Snapshot, order: &Order, waits: bool) -> Vec<Cons
     match cluster.setting_of(&order.action).map(|setting| &setting.served) {
         Some(before) if before.revises().is_some_and(|(_, held)| held < revision) => {
             let when = if waits { Onset::DespiteWait } else { Onset::AtOnce };
-            replacement(cluster, before, &order.action, when)
+            // What an earlier step has given for the time of the plan is nobody's loss.
+            let Some(first) = start.setting_of(&order.action) else { return Vec::new() };
+            replacement(cluster, &meet(before, &first.served), &order.action, when)
         }
         None if stated_effect(order).withdraws => {
             let what = "ends, also during a cooling-off and after a veto";

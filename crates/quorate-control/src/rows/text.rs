@@ -208,7 +208,9 @@ impl<'a> Words<'a> {
         let is_unique = |name| self.namesakes.get(name) == Some(&1) && !self.before.is_revoked(key);
         match (self.name(key, None), stated) {
             (Some(name), _) if is_unique(name) => format!("client {name}"),
-            (Some(name), _) | (None, Some(name)) => format!("client {name}={key}"),
+            (Some(name), _) | (None, Some(name)) => {
+                format!("client {name} ({:.32})", key.to_string())
+            }
             (None, None) => format!("client {key}"),
         }
     }

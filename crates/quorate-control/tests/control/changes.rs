@@ -175,3 +175,18 @@ fn access_that_a_plan_takes_back_is_shown() {
     let verbs = rows::rows(&cluster, &prediction).into_iter().map(|row| (row.verb, row.stage));
     assert_eq!(Vec::from_iter(verbs), [("WIDENS", 0), ("NARROWS", 1)]);
 }
+
+#[test]
+fn bridge_is_marked_as_temporary() {
+    let nobody =
+        Action::SetAccess(SetAccess { name: world::key_name(0), revision: 0, grants: Vec::new() });
+    let mut cluster = billing();
+    cluster.enact(&cluster.draft(nobody.clone()));
+    let (bridge, mut later) = (cluster.draft(granting(&[])), cluster.clone());
+    later.enact(&bridge);
+    let expected = [
+        "GAINS client c0, held only while this plan runs: k0 (WAITS 2 d)",
+        "LOSES client c0, held only while this plan runs: k0",
+    ];
+    assert_eq!(shown(&cluster, &[bridge.into(), later.draft(nobody).into()]), expected);
+}
