@@ -22,13 +22,24 @@ rustc --edition 2024 "@$copy/options" --crate-type rlib --crate-name quorate_con
 rustc --edition 2024 "@$copy/options" --extern "quorate_control=$copy/libquorate_control.rlib" \
     --test -o "$copy/control" "$crate/tests/control/main.rs"
 
+first_failure() {
+    name=$1
+    shift
+    QUORATE_PLANTED=$name "$copy/control" "$@" 2>&1 | grep -m1 '\.\.\. FAILED$' | cut -d' ' -f2
+}
+
 # A failure proves nothing unless the tests pass with every bug switched off.
 cd crates/quorate-control
 "$copy/control" --quiet
 [ $# -gt 0 ] || set -- $(ls "$crate/tests/planted" | sed -n '/^setup/!s/\.patch$//p')
 status=0
 for bug; do
-    found=$(QUORATE_PLANTED=$bug "$copy/control" 2>&1 | grep -m1 '\.\.\. FAILED$' | cut -d' ' -f2)
+    found=$(first_failure "$bug")
+    if [ -z "$found" ]; then
+        # A rare bug needs as many cases as CI runs.
+        found=$(first_failure "$bug" --ignored thousands)
+        "$copy/control" --quiet --ignored thousands
+    fi
     echo "$bug: ${found:-NOT FOUND}"
     [ -n "$found" ] || status=1
 done
