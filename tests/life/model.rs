@@ -116,6 +116,9 @@ pub(crate) struct Version {
     pub(crate) holders: Nodes,
     /// The member that it was born without, for as long as the model knows whether that has a share.
     pub(crate) absentee: Option<Node>,
+    /// Former members that were offline when a party left the roster. No node erases a share on the word
+    /// of those who have left, so these may keep an outdated one.
+    pub(crate) stragglers: Nodes,
     /// The members that were replaced since that epoch.
     replaced: Nodes,
     pub(crate) deletion: Option<Hours>,

@@ -127,7 +127,7 @@ impl Life {
                     shown(&result)
                 );
                 ensure!(
-                    served.is_within(version.committee.nodes),
+                    served.minus(version.stragglers).is_within(version.committee.nodes),
                     Refused,
                     "nodes {served:?} have a share, and the committee is {:?}",
                     version.committee

@@ -115,7 +115,13 @@ impl Life {
             ["key", "show", ..] => return self.finish_deletions(finding),
             // Each deletion that is left is meant, and only needs its time.
             ["key", "cancel-deletion", ..] => return Ok(()),
-            ["cluster", "renew", ..] => return self.finish_renewals(),
+            // If that finds no key to move, the advice names one to refresh.
+            ["cluster", "renew", ..] => {
+                match (self.finish_renewals(), finding["fields"]["key"].as_str()) {
+                    (Err(_), Some(key)) => format!("share refresh {key} {CONSENT}"),
+                    (result, _) => return result,
+                }
+            }
             ["cluster", "seal", ..] => self.command(Seal)?,
             ["mandate", "give", ..] => {
                 let of_key = self.model.keys.get(&Name::Shop).map(|key| key.newest().committee);

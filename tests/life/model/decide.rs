@@ -277,6 +277,7 @@ impl Model {
             replaced,
             deletion: None,
             former: Vec::new(),
+            stragglers: Nodes::default(),
             alternatives: Vec::new(),
         });
         let yearly = key.rotation.filter(|rotation| rotation.is_yearly);
@@ -305,6 +306,13 @@ impl Model {
         // The manual says to fetch again: an older copy names parties that have left.
         self.copy = None;
         self.keys.values_mut().for_each(|key| key.export = None);
+        if !matches!(decision, AddNode(_) | Seal) {
+            for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+                let was_member = |node: &Node| version.former.iter().any(|c| c.nodes.has(*node));
+                version.stragglers =
+                    self.away.iter().filter(was_member).fold(version.stragglers, Nodes::with);
+            }
+        }
         match decision {
             AddNode(node) => {
                 (self.nodes, self.indices) = (self.nodes.with(node), self.indices.with(node))
