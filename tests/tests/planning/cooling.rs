@@ -68,6 +68,8 @@ fn gains_wait_and_losses_act_at_once() {
 
     // A file without the gains stops all that would still give them.
     write(cluster, &text(head, "2d", ["h d", "d"], ["", "a"]));
+    let unconfirmed = run(cluster, "operator-1", "apply FILE");
+    assert!(!unconfirmed.status.success() && stderr(&unconfirmed).contains("nothing is vetoed"));
     assert_eq!(ask(cluster, "apply FILE --yes")["waiting"], json!([]));
     assert_no_drift(cluster);
 }

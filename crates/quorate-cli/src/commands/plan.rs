@@ -56,7 +56,7 @@ pub(crate) async fn run(cx: &Context, args: &Plan) -> Result<Option<Report>, Fai
     let comparison = compare(&operator, &source).await?;
     let drift = comparison.drift().filter(|_| args.check).map(report::drift);
     Ok(Some(
-        report::report(&comparison)
+        report::report(&comparison, &args.file)
             .ending(drift.map(|text| Failure::with_code(code::ATTENTION, text))),
     ))
 }

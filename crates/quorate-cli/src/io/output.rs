@@ -245,6 +245,16 @@ const GAP: usize = 2;
 /// Indentation of a cell that moved to a separate line.
 const INDENT: usize = 4;
 
+/// Quotes a path where a shell would split or expand it.
+pub(crate) fn shell_word(path: &std::path::Path) -> String {
+    let text = path.display().to_string();
+    if text.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character)) {
+        return text;
+    }
+    // No escape works inside single quotes: close them, add the quote, and open them again.
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -76,7 +76,7 @@ pub(crate) async fn run(cx: &Context, args: &Dev) -> Result<(), Failure> {
         Err(failure) => format!("The gateways' examples are not set up: {failure}"),
     };
     progress.clear();
-    let dir = doors::shell_word(&dir);
+    let dir = crate::io::output::shell_word(&dir);
     let ready = format!(
         "{}; the key `{KEY}` is ready. Try, elsewhere:\n  \
          echo hello | quorate --home {dir}/client encrypt --key {KEY} > hello.qrt\n  \

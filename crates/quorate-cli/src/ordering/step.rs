@@ -19,6 +19,9 @@ use quorate_host::sync::lock;
 use quorate_types::{SignedOrder, VerifiedOrder, authority::proof::stated_effect};
 use std::sync::Mutex;
 
+/// The most unfinished subjects of a plan that its failure names.
+const NAMED_SUBJECTS: usize = 8;
+
 /// A call of [`Ordering`].
 pub(crate) enum Step<'a> {
     Advance,
@@ -132,6 +135,14 @@ fn exit(
         (State::Waiting(text), Receipt::Posting(_)) => strict::note(code::WAITING, &text),
         (State::Waiting(text), _) => return Err(Failure::with_code(code::WAITING, text)),
         (State::Stalled(why), _) => strict::note(code::PENDING, &format!("not in effect: {why}")),
+        (State::Incomplete(error), Receipt::Plan { unfinished, .. }) => {
+            let open = match &unfinished[..] {
+                few if few.len() <= NAMED_SUBJECTS => few.join(", "),
+                many => format!("{} subjects, which quorate plan lists", many.len()),
+            };
+            return Err(advice::failure(error, operator)
+                .reworded(|why| format!("the plan is in effect except for {open}: {why}")));
+        }
         (State::Incomplete(error), _) => return Err(advice::failure(error, operator)),
         _ => strict::note(
             code::NO_QUORUM,

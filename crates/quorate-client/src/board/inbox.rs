@@ -168,7 +168,7 @@ impl<'a> Inbox<'a> {
             Stage::Rejected | Stage::Submitted if pending.is_use() => {
                 "the use is rejected or spent"
             }
-            Stage::Ready if pending.is_vetoed && matches!(pending.papers, Papers::Plan(_)) => {
+            Stage::Ready if pending.is_vetoed_plan() => {
                 "an operator has vetoed this plan: `quorate apply` plans what is still wanted"
             }
             Stage::Withdrawn => "its author has withdrawn it",

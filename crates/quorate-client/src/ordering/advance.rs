@@ -58,7 +58,13 @@ pub enum Receipt {
     /// The steps of a plan that are submitted, and those that await the effect of these.
     #[non_exhaustive]
     #[allow(missing_docs, reason = "the variant names them")]
-    Plan { submitted: usize, left: usize },
+    Plan {
+        submitted: usize,
+        left: usize,
+        /// The subjects whose changes are not in effect, for people. Not a stable interface.
+        #[doc(hidden)]
+        unfinished: Vec<String>,
+    },
 }
 
 impl State {

@@ -10,7 +10,7 @@ use crate::{
 };
 use quorate_board::Notice;
 use quorate_control::{
-    decision::{Decision, Step},
+    decision::Step,
     desired::Subject,
     plan::{Progress, hindrance, needs},
 };
@@ -80,14 +80,26 @@ impl Ordering<'_> {
             }
             left += usize::from(progress[first..].iter().any(|own| *own != Progress::InEffect));
             for (at, own) in Box::pin(self.deliver_step(&step.papers, ready)).await {
-                progress[first + at] = note_progress(&decided.decisions[at], &own);
+                progress[first + at] = match own {
+                    State::InEffect => Progress::InEffect,
+                    State::Waiting(_) | State::Unproven => Progress::Waiting,
+                    State::Proposed | State::Stalled(_) | State::Incomplete(_) => Progress::Failed,
+                };
                 // The first failure is the one to report, since restrictions come first.
                 if !matches!(state, State::Incomplete(_)) {
                     state = state.and(own);
                 }
             }
         }
-        Outcome { state, receipt: Receipt::Plan { submitted: steps.len() - left, left } }
+        let all = decided.iter().flat_map(|step| &step.decisions).zip(progress);
+        let open = all.filter(|(_, progress)| *progress != Progress::InEffect);
+        let open: BTreeSet<_> =
+            open.filter_map(|(decision, _)| Subject::from_decision(decision)).collect();
+        let unfinished = open.iter().map(ToString::to_string).collect();
+        Outcome {
+            state,
+            receipt: Receipt::Plan { submitted: steps.len() - left, left, unfinished },
+        }
     }
 
     /// Delivers the papers at these positions of a step, and returns the state of each.
@@ -130,20 +142,6 @@ impl Ordering<'_> {
             .filter(|(hash, _)| is_held(hash))
             .map(|(_, before)| before)
             .collect()
-    }
-}
-
-/// Returns what a decision's state means for its dependants, and logs a failure.
-fn note_progress(decision: &Decision, state: &State) -> Progress {
-    match state {
-        State::InEffect => Progress::InEffect,
-        State::Waiting(_) | State::Unproven => Progress::Waiting,
-        State::Proposed | State::Stalled(_) | State::Incomplete(_) => {
-            if let Some(subject) = Subject::from_decision(decision) {
-                tracing::warn!(target: "quorate_client::ordering", "the plan's change of {subject} is not complete; it goes on with what does not depend on that");
-            }
-            Progress::Failed
-        }
     }
 }
 

@@ -9,7 +9,8 @@ use crate::{
 };
 use quorate_control::{
     decision::{Content, Decision},
-    desired::{Remark, Subject},
+    desired::Remark,
+    plan::{Item, Phase},
 };
 use quorate_recovery::BackupOrder;
 use quorate_types::{Action, CreateKey, Order, RotateKey, order::check_rules};
@@ -17,12 +18,18 @@ use std::time::Duration;
 
 impl Comparison<'_> {
     pub(super) async fn fit(&mut self) -> Result<(), PlanningError> {
-        let restricts = self.plan.restricts();
+        let may_restrict =
+            |item: &&Item| item.phase < Phase::WidenGroup || item.phase == Phase::CoolingOff;
+        let urgent: Vec<_> =
+            self.plan.proposed().filter(may_restrict).map(|item| item.subject.clone()).collect();
         for mut item in std::mem::take(&mut self.plan.items) {
+            let restricts = urgent.iter().any(|subject| *subject != item.subject);
             match Box::pin(self.fit_decision(&mut item.decision)).await {
                 Ok(()) => self.plan.items.push(item),
+                // Nodes refuse the creation as it is, which stops only its dependants.
+                Err(_) if restricts && item.phase == Phase::Create => self.plan.items.push(item),
                 // No other decision needs a schedule or the backup order.
-                Err(error) if restricts && !matches!(item.subject, Subject::Key(_)) => {
+                Err(error) if restricts => {
                     self.plan.remarks.push(Remark::LeftOut(item.subject, error.to_string()));
                 }
                 Err(error) => {

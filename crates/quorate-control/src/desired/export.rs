@@ -3,6 +3,7 @@
 use super::{
     file::ANY_VALUE,
     grants::{eligible_approvers, with_key},
+    key::{committees, demands},
     mandate::omits_nodes,
     names::Shape,
     writer::{Toml, list, name_of, quoted, sorted, span},
@@ -104,7 +105,11 @@ impl Exporter<'_> {
         let (snapshot, terms) = (self.snapshot, &key.newest().terms);
         let (table, scheme) = (format!("keys.{}", name_of(name)), terms.scheme());
         let Shape { threshold, absent } = Shape::new(&terms.committee, terms.q);
-        let is_subset = terms.committee.size() != snapshot.roster.nodes.len()
+        // A stated threshold or list of nodes must hold for every version.
+        let all = committees(snapshot, name);
+        let has_one_threshold = all.iter().all(|other| other.threshold().get() == threshold);
+        let is_subset = all.iter().all(|other| other.indices().eq(terms.committee.indices()))
+            && terms.committee.size() != snapshot.roster.nodes.len()
             && terms.committee.indices().all(|index| snapshot.roster.node(index).is_some());
         file.table(&table).set("purpose", quoted(terms.purpose));
         file.set_if(
@@ -113,13 +118,15 @@ impl Exporter<'_> {
             quoted(scheme),
         );
         file.set_if(scheme.is_hybrid(), "hybrid", true);
-        file.set_if(threshold != self.usual.threshold, "threshold", threshold);
+        file.set_if(has_one_threshold && threshold != self.usual.threshold, "threshold", threshold);
         file.set_if(is_subset, "nodes", self.nodes(terms.committee.indices()));
         file.set_if(absent != self.usual.absent, "allow_absent", absent);
         file.set_if(terms.rights.exportable, "exportable", true);
         file.set_if(terms.rights.quick_deletion, "quick_deletion", true);
         let is_disabled = snapshot.state(name).is_some_and(|state| state.disabled == Disabled::All);
         file.set_if(is_disabled, "disabled", true);
+        let demands = demands(snapshot, name);
+        file.set_if(!demands.is_empty(), "requires", list(&demands));
         if let Some(rotation) = snapshot.running_rotation(key) {
             file.set("rotate_every", span(rotation.schedule.every.into()));
         }

@@ -51,7 +51,7 @@ impl Resolver<'_> {
         let (source, stated) = (self.source, placed.get_ref());
         let to = self.grantee(stated.client.as_ref(), stated.group.as_ref())?;
         let mut grant = KeyGrant::new(to.ok_or_else(|| source.mistake(placed.span(), WHOM))?);
-        for word in &stated.operations {
+        for word in stated.operations.iter().flatten() {
             let allowed = Operation::ALL.iter().filter(|operation| purpose.allows(**operation));
             grant.operations.push(source.choose(
                 word,

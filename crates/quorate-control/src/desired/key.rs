@@ -4,10 +4,15 @@ use super::{
     Key, Mistake, Remark, Resolver, Subject, Word, file,
     names::{Shape, THRESHOLD},
 };
-use crate::snapshot::RuleName;
-use quorate_types::{
-    Action, CreateKey, KeyName, KeyVersion, Purpose, Revised, Rights, Scheme, mandate::Seat,
+use crate::{
+    diff::can_be_met,
+    snapshot::{RuleName, Snapshot},
 };
+use quorate_types::{
+    Action, Committee, CreateKey, KeyName, KeyVersion, Purpose, Revised, Rights, Scheme,
+    mandate::Seat,
+};
+use std::collections::BTreeSet;
 
 /// A key's entry, with the kind of key that it names.
 struct Entry<'a> {
@@ -46,6 +51,12 @@ impl Resolver<'_> {
             Some(key) => self.compare_terms(&entry, &key.newest().terms).map(|()| None)?,
             None => Some(self.creation(&entry)?),
         };
+        let defaults = &self.source.content.defaults;
+        self.check_list(word, "nodes", stated.nodes.as_ref().or(defaults.nodes.as_ref()))?;
+        for grant in &stated.grants {
+            self.check_list(word, "operations", grant.get_ref().operations.as_ref())?;
+        }
+        self.compare_demands(&entry);
         self.warn_of_access(&entry, &key);
         self.place(Revised::Access(name.clone()), word);
         self.place(Revised::KeyState(name.clone()), word);
@@ -83,12 +94,17 @@ impl Resolver<'_> {
             let text = format!("{name} has purpose = \"{purpose}\" ({scheme}), for good");
             return Err(self.source.mistake(entry.word.span(), text));
         }
-        let Shape { threshold, absent } = Shape::new(committee, actual.q);
+        let absent = Shape::new(committee, actual.q).absent;
         let nodes = stated.nodes.as_ref().map(|words| self.nodes(words)).transpose()?;
         let remarks = &mut self.desired.remarks;
-        if stated.threshold.is_some_and(|stated| stated != threshold)
-            || nodes.is_some_and(|nodes| !committee.indices().eq(nodes))
-        {
+        let differs = |committee: &&Committee| {
+            stated.threshold.is_some_and(|stated| stated != committee.threshold().get())
+                || nodes
+                    .as_ref()
+                    .is_some_and(|nodes| !committee.indices().eq(nodes.iter().copied()))
+        };
+        if let Some(committee) = committees(self.snapshot, name).into_iter().find(differs) {
+            let threshold = committee.threshold().get();
             let nodes = committee.indices().map(|index| self.snapshot.node_name(index)).collect();
             remarks.push(Remark::Committee { key: name.clone(), threshold, nodes });
         }
@@ -110,6 +126,14 @@ impl Resolver<'_> {
             });
         }
         Ok(())
+    }
+
+    fn compare_demands(&mut self, entry: &Entry<'_>) {
+        let (key, actual) = (entry.name.clone(), demands(self.snapshot, entry.name));
+        let stated = entry.stated.requires.as_ref();
+        if !stated.into_iter().flatten().collect::<BTreeSet<_>>().into_iter().eq(&actual) {
+            self.desired.remarks.push(Remark::Demands { key, actual, is_stated: stated.is_some() });
+        }
     }
 
     fn creation(&self, entry: &Entry<'_>) -> Result<CreateKey, Mistake> {
@@ -176,6 +200,14 @@ impl Resolver<'_> {
             let (key, claim) = (entry.name.clone(), claim.get_ref().clone());
             self.desired.remarks.push(Remark::EmptyClaim { key, claim });
         }
+        for grant in &key.access.grants {
+            let (key, to) = (entry.name.clone(), grant.to.clone());
+            if let Some(until) = grant.until.filter(|until| *until < self.snapshot.now) {
+                self.desired.remarks.push(Remark::Expired { key, to, until });
+            } else if !can_be_met(grant) {
+                self.desired.remarks.push(Remark::Unsatisfiable { key, to });
+            }
+        }
         for approver in key.approvals.iter().flat_map(|rule| &rule.approvers) {
             if !self.snapshot.roster.is_operator(&approver.key)
                 && !self.desired.clients.values().any(|client| *client == approver.key)
@@ -185,6 +217,25 @@ impl Resolver<'_> {
             }
         }
     }
+}
+
+/// Returns the committees of a key's versions, newest first, and that of its schedule.
+pub(super) fn committees<'a>(snapshot: &'a Snapshot, name: &KeyName) -> Vec<&'a Committee> {
+    let Some(key) = snapshot.key(name) else { return Vec::new() };
+    let versions = key.versions.values().rev().filter(|version| version.exists);
+    let scheduled = snapshot.running_rotation(key).map(|rotation| &rotation.schedule.create);
+    versions.map(|version| &version.terms).chain(scheduled).map(|terms| &terms.committee).collect()
+}
+
+/// Returns what a key demands of each use, as the words of `requires` in alphabetical order.
+pub(super) fn demands(snapshot: &Snapshot, name: &KeyName) -> Vec<String> {
+    let demands = snapshot.state(name).map(|state| state.demands()).unwrap_or_default();
+    let words = [
+        demands.canaries.then(|| "canaries".to_owned()),
+        (demands.cosignatures > 0).then(|| format!("cosignatures={}", demands.cosignatures)),
+        demands.no_presignatures.then(|| "no-presignatures".to_owned()),
+    ];
+    words.into_iter().flatten().collect()
 }
 
 /// Returns whether two schemes can be versions of one key. An RSA key that decrypts has the suite and

@@ -29,6 +29,9 @@ impl Resolver<'_> {
             self.desired.mandates.insert(prefix, None);
             return Ok(());
         }
+        self.check_list(word, "suites", stated.suites.as_ref())?;
+        let shortest = stated.committees.iter().min_by_key(|nodes| nodes.len());
+        self.check_list(word, "nodes", shortest.or(defaults.nodes.as_ref()))?;
         let latest = latest(self.snapshot, &prefix);
         // A file that names no nodes has not decided to undo a drain.
         let names_nodes = !stated.committees.is_empty() || defaults.nodes.is_some();
@@ -44,7 +47,7 @@ impl Resolver<'_> {
             prefix: prefix.clone(),
             revision: 0,
             holder: holder.ok_or_else(|| lacks(WHOM))?,
-            suites: self.suites(&stated.suites)?,
+            suites: self.suites(stated.suites.as_deref().unwrap_or_default())?,
             seats: self.seats(word, stated, latest, kept.is_some())?,
             quota,
             grant_within: stated.grant_within.as_ref().map(|g| self.group_name(g)).transpose()?,

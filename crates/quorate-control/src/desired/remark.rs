@@ -5,7 +5,7 @@ use crate::{
     decision::Stamp,
     snapshot::{Doubt, Part, Unknown},
 };
-use quorate_types::{Hash, KeyName, Millis, PartyName, Scheme};
+use quorate_types::{Grantee, Hash, KeyName, Millis, PartyName, Scheme};
 use thiserror::Error;
 
 /// How a remark counts.
@@ -44,7 +44,7 @@ pub enum Remark {
     Deleted(KeyName),
     #[error("{0} is disabled: state disabled = true, or disabled = false to enable it")]
     Disabled(KeyName),
-    #[error("{key} is on {threshold} of {}: quorate share reshare {key}", .nodes.join(", "))]
+    #[error("a present or scheduled version of {key} is on {threshold} of {}: quorate share reshare {key}", .nodes.join(", "))]
     Committee { key: KeyName, threshold: u16, nodes: Vec<String> },
     #[error(
         "{key} has allow_absent = {actual}: correct the file, or quorate share refresh {key} --allow-absent {stated}"
@@ -54,6 +54,8 @@ pub enum Remark {
     Scheme(KeyName, Scheme),
     #[error("{0} was made with other rights, which stay: correct the file")]
     Rights(KeyName),
+    #[error("{key} has requires = {actual:?}: state that, or see quorate key require --help")]
+    Demands { key: KeyName, actual: Vec<String>, is_stated: bool },
     #[error("own_threshold has no effect without own_nodes: name the nodes, or remove the line")]
     NoOwnNodes,
     #[error(
@@ -99,6 +101,16 @@ pub enum Remark {
     #[error("some versions of {0} are disabled, which only quorate key enable changes")]
     DisabledVersions(KeyName),
     #[error(
+        "the empty list of {setting} for {entry} stands for ALL {setting}: name some, or remove it"
+    )]
+    EmptyList { entry: String, setting: &'static str },
+    #[error("the grant of {key} to {to} allows nothing: its end, {until}, has passed")]
+    Expired { key: KeyName, to: Grantee, until: Millis },
+    #[error(
+        "the grant of {key} to {to} allows nothing: its context demands two values of one name"
+    )]
+    Unsatisfiable { key: KeyName, to: Grantee },
+    #[error(
         "no single grant covers all that client {client} keeps of {key}, so some of its requests may be refused until the plan is finished"
     )]
     Interrupted { key: KeyName, client: PartyName },
@@ -127,6 +139,7 @@ impl Remark {
             | Self::Absences { .. }
             | Self::Scheme(..)
             | Self::Rights(_)
+            | Self::Demands { is_stated: true, .. }
             | Self::NoOwnNodes
             | Self::SpentSeeds
             | Self::SeedLife { is_longer: true, .. }
@@ -135,6 +148,7 @@ impl Remark {
             | Self::LeftOut(..) => RemarkKind::ByHand,
             Self::Unobserved(..) | Self::Doubt(_) => RemarkKind::Unknown,
             Self::Unlisted(_)
+            | Self::Demands { .. }
             | Self::UnlistedClient(_)
             | Self::UnlistedRight(..)
             | Self::UnlistedCommittees(_) => RemarkKind::Unlisted,
@@ -143,6 +157,9 @@ impl Remark {
             | Self::FormerApprover { .. }
             | Self::DisabledVersions(_)
             | Self::Interrupted { .. }
+            | Self::EmptyList { .. }
+            | Self::Expired { .. }
+            | Self::Unsatisfiable { .. }
             | Self::RefreshBegins
             | Self::RefreshEnds => RemarkKind::Warning,
         }

@@ -44,6 +44,8 @@ pub enum Mismatch {
     Result { own: Box<Snapshot>, changes: Vec<Change> },
     /// The results are equal, but this decision is none that the way there needs.
     Detour(Hash),
+    /// Another order has changed this subject since the proposal was drafted.
+    Stale(Subject),
 }
 
 impl Plan {
@@ -72,7 +74,8 @@ impl Plan {
         let own = self.result(snapshot, other, |item| item.withheld.is_none());
         let changes = differences(&own, &after(snapshot, decisions(other)));
         if !changes.is_empty() {
-            return Some(Mismatch::Result { own: Box::new(own), changes });
+            let stale = overtaken(snapshot, other).map(Mismatch::Stale);
+            return stale.or_else(|| Some(Mismatch::Result { own: Box::new(own), changes }));
         }
         // Whoever has the signed orders can stop at any of them, so each must be harmless alone.
         let mut open: BTreeSet<_> = self.proposed().map(|item| &item.subject).collect();
@@ -161,6 +164,15 @@ fn differences(own: &Snapshot, other: &Snapshot) -> Vec<Change> {
         _ => true,
     });
     changes
+}
+
+/// Returns a subject for which a plan has a revision that another order has taken.
+fn overtaken(snapshot: &Snapshot, plan: &Proposal) -> Option<Subject> {
+    decisions(plan).find_map(|decision| {
+        let (revised, revision) = action(decision)?.revises()?;
+        let base = snapshot.settings.get(&revised)?.orders.base.as_ref()?;
+        (base.rank().revision >= revision).then(|| revised.into())
+    })
 }
 
 fn decisions(plan: &Proposal) -> impl Iterator<Item = &Decision> {

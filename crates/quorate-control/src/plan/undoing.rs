@@ -90,7 +90,11 @@ fn relaxed(snapshot: &Snapshot, item: &Item) -> Option<Stamp> {
         Notice::HybridRule(rule) => !rule.is_required,
         Notice::OwnerRule(_) => rules.owner.is_some(),
         Notice::Readers(rule) => rule.0.iter().any(|reader| !rules.readers.contains(reader)),
-        _ => matches!(item.phase, Phase::Relax | Phase::ChangeMandate),
+        // The end of a plan's own guard relaxes nothing.
+        Notice::ApprovalRule(rule) if item.phase == Phase::Relax => {
+            snapshot.approvals.iter().flatten().any(|old| rule.replaces.contains(&old.stamp.order))
+        }
+        _ => item.phase == Phase::ChangeMandate,
     };
     snapshot.decided.get(&RuleName::from_notice(notice)?).copied().filter(|_| is_weaker)
 }

@@ -29,7 +29,7 @@ use quorate_control::{
     plan::{Phase, Standing},
 };
 use serde_json::json;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Apply {
@@ -68,6 +68,7 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
         Some((_, failure)) if failure.code == code::WAITING => has_changes = false,
         // New papers would fail alike while a node is offline. A restriction may have failed for another reason.
         Some((_, failure)) if is_outage(&comparison, &failure) && !comparison.plan.restricts() => {
+            run.stop().await?;
             let creates = comparison.plan.proposed().any(|item| item.phase == Phase::Create);
             let hint =
                 if creates { "\nfor a new key, the file can state allow_absent" } else { "" };
@@ -85,13 +86,10 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
     if has_changes {
         return Box::pin(run.approve_or_propose()).await;
     }
-    let stops = !run.retirement.plans.is_empty() || !run.retirement.orders.is_empty();
-    if stops
-        && run.confirm(report::notes(&comparison), "Stop what contradicts the file").await.is_ok()
-    {
-        return Ok(conclusion(&compare(&operator, &source).await?));
+    if run.stop().await? {
+        return Ok(conclusion(&compare(&operator, &source).await?, &args.file));
     }
-    Ok(conclusion(&comparison))
+    Ok(conclusion(&comparison, &args.file))
 }
 
 /// Continues the signed plan that leads to the file's state. Returns the cluster afterwards, and why
@@ -109,6 +107,16 @@ async fn resume<'a>(
         let Some(plan) = comparison.matching().filter(|plan| plan.is_signed()).last() else {
             break;
         };
+        // Another plan may have done the rest, and this one's orders would then be refused.
+        let snapshot = comparison.snapshot();
+        if comparison.plan.items.is_empty()
+            && snapshot.doubts.is_empty()
+            && snapshot.silent.is_empty()
+        {
+            ordering(operator).close(plan).await;
+            (comparison, failure) = (compare(operator, source).await?, None);
+            continue;
+        }
         eprintln!("continuing plan {}, which has its signatures", plan.short_id());
         // Its signers may not have seen these decisions.
         report::remarks(&comparison, RemarkKind::Undoes)
@@ -138,8 +146,8 @@ fn is_outage(comparison: &Comparison<'_>, failure: &Failure) -> bool {
 }
 
 /// Reports a cluster for which there is nothing to propose.
-fn conclusion(comparison: &Comparison<'_>) -> Report {
-    let (report, drift) = (report::report(comparison), comparison.drift());
+fn conclusion(comparison: &Comparison<'_>, file: &Path) -> Report {
+    let (report, drift) = (report::report(comparison, file), comparison.drift());
     if let Some(drift) = drift {
         let code = if drift.waiting > 0 { code::WAITING } else { code::PENDING };
         strict::note(code, &report::drift(drift));
@@ -174,6 +182,7 @@ impl Run<'_> {
 
     async fn approve(&self, plan: &Pending, review: Review) -> Result<Report, Failure> {
         if plan.signers.contains(&self.ordering.operator().identity().public()) {
+            self.stop().await?;
             strict::note_unsubmitted(&plan.papers, Some(plan.short_id()));
             return Ok(submit::standing(plan, &review.cluster));
         }
@@ -193,6 +202,19 @@ impl Run<'_> {
             review::cautions(review),
         ]
         .concat()
+    }
+
+    /// Stops what contradicts the file in a run that signs no plan. Returns whether there was anything.
+    async fn stop(&self) -> Result<bool, Failure> {
+        if self.retirement.plans.is_empty() && self.retirement.orders.is_empty() {
+            return Ok(false);
+        }
+        let stopped =
+            self.confirm(report::notes(self.comparison), "Stop what contradicts the file");
+        stopped
+            .await
+            .map_err(|failure| failure.reworded(|why| format!("nothing is vetoed: {why}")))?;
+        Ok(true)
     }
 
     /// Asks, and then stops what contradicts the file. A failure of that holds up no new plan.

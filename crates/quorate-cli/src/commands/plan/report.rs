@@ -1,7 +1,8 @@
 //! Prints how a cluster differs from its file.
 
+use super::FILE;
 use crate::{
-    io::output::{Report, count},
+    io::output::{Report, count, shell_word},
     render::{self, diff::Row},
 };
 use quorate_client::{board::Waiting, planning::Comparison};
@@ -11,8 +12,9 @@ use quorate_control::{
     predict::predict,
 };
 use serde_json::{Value, json};
+use std::path::Path;
 
-pub(super) fn report(comparison: &Comparison<'_>) -> Report {
+pub(super) fn report(comparison: &Comparison<'_>, file: &Path) -> Report {
     let (plan, snapshot, drift) = (&comparison.plan, comparison.snapshot(), comparison.drift());
     let steps = plan.steps();
     let rows = render::diff::rows(snapshot, &predict(snapshot, &steps));
@@ -22,7 +24,8 @@ pub(super) fn report(comparison: &Comparison<'_>) -> Report {
         (true, None) => lines.push("the cluster is as the file states it".into()),
         (true, Some(_)) => lines.push("nothing to propose".into()),
         _ if comparison.matching().next().is_some() => {}
-        _ => lines.push("to propose this: quorate apply".into()),
+        _ if file == Path::new(FILE) => lines.push("to propose this: quorate apply".into()),
+        _ => lines.push(format!("to propose this: quorate apply {}", shell_word(file))),
     }
     let texts = |kind| remarks(comparison, kind);
     let mut warnings = texts(RemarkKind::Warning);
@@ -92,6 +95,9 @@ pub(super) fn mismatch(mismatch: &Mismatch) -> Vec<String> {
             let title = "against the result of your file, only in the plan:".to_owned();
             [vec![title], render::diff::lines(&render::diff::changes(own, changes))].concat()
         }
+        Mismatch::Stale(subject) => vec![format!(
+            "it is stale: another order has changed {subject}; quorate apply plans anew"
+        )],
         Mismatch::Detour(order) => {
             vec![format!(
                 "it ends as your file does, but its order {} does something else on the way",
@@ -108,7 +114,7 @@ fn unfinished(plan: &Unfinished) -> String {
             format!("OPEN     plan {id} proposes this, and quorate apply approves it")
         }
         (false, _) => format!(
-            "OPEN     plan {id} awaits signatures, and DIFFERS from this file: update the file, or read it with quorate order pending {id}"
+            "OPEN     plan {id} awaits signatures, and DIFFERS from this file or is stale: update the file, or read it with quorate order pending {id}"
         ),
         (true, Standing::Superseded) => format!(
             "SIGNED   plan {id} is not finished, and gives what this file does not: update the file, or quorate apply stops the plan"

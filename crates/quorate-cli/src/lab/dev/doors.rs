@@ -5,6 +5,7 @@ use crate::{
     commands::{self, key::access::GrantArgs},
     context::Context,
     error::Failure,
+    io::output::shell_word,
     ordering::OrderOut,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -56,16 +57,6 @@ async fn ensure_ecdsa_key(dir: &Path) -> Result<(), Failure> {
     commands::key::access::grant(&Context::from_home(dir.join("operator-1")), &grant)
         .await
         .map(drop)
-}
-
-/// Quotes a path where a shell would split or expand it.
-pub(super) fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    if text.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character)) {
-        return text;
-    }
-    // No escape works inside single quotes: close them, add the quote, and open them again.
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 fn commands(dir: &str) -> String {

@@ -7,7 +7,7 @@ use quorate_control::{
     plan::Plan,
     snapshot::{Doubt, RuleName, Snapshot},
 };
-use quorate_types::{Action, Disabled, Revised};
+use quorate_types::{Action, Disabled, KeyVersion, Revised};
 
 /// Returns a file with the usual clients and these tables.
 pub(super) fn file(tables: &str) -> Source {
@@ -113,6 +113,52 @@ fn only_an_explicit_line_enables_a_key() {
     let plan = planned(&disabled, "[keys.k0]\ndisabled = false");
     assert!(matches!(plan.remarks[..], [Remark::Restores { .. }]));
     assert!(!finished(&disabled, &plan).state(&key_name(0)).unwrap().disabled.any());
+}
+
+#[test]
+fn every_version_must_have_the_stated_threshold() {
+    let mut cluster = cluster(&["[keys.k0]"]);
+    let mut next = world::creation(key_name(0), world::committee(&[1, 2, 3, 4, 5], 4));
+    next.version = KeyVersion::new(2).unwrap();
+    cluster.enact(&cluster.draft(Action::CreateKey(next)));
+    assert!(drifts(&cluster, &file("[keys.k0]\nthreshold = 4")));
+}
+
+#[test]
+fn demands_of_a_key_are_checked() {
+    let (mut cluster, stated) = (cluster(&["[keys.k0]"]), "[keys.k0]\nrequires = ['canaries']");
+    assert!(drifts(&cluster, &file(stated)));
+    let mut state = cluster.state(&key_name(0)).unwrap().clone();
+    let mut demands = state.demands();
+    demands.canaries = true;
+    state.set_demands(demands);
+    cluster.enact(&cluster.draft(Action::SetKeyState(state)));
+    assert!(
+        drifts(&cluster, &authoritative("[keys.k0]")) && !drifts(&cluster, &authoritative(stated))
+    );
+    assert!(export(&cluster).unwrap().contains("requires = [\"canaries\"]"));
+}
+
+#[test]
+fn lists_and_grants_that_mislead_are_reported() {
+    let (cluster, grant) = (cluster(&[]), "[[keys.k0.grants]]\nclient = 'c0'");
+    let mandate = "[mandates.'a/']\nclient = 'c0'\nquota = 1";
+    for (table, line, is_refused) in [
+        (grant, "operations = []", true),
+        ("[keys.k0]", "nodes = []", true),
+        (mandate, "suites = []", true),
+        (mandate, "committees = [[]]", true),
+        (grant, "until = '2001-01-01'", false),
+        (grant, "context = ['env=a', 'env=b']", false),
+    ] {
+        let tables = format!("{table}\n{line}");
+        assert_eq!(planned(&cluster, &tables).remarks.len(), 1, "{line}");
+        assert_eq!(
+            Desired::resolve(&authoritative(&tables), &cluster).is_err(),
+            is_refused,
+            "{line}"
+        );
+    }
 }
 
 #[test]
