@@ -5,11 +5,11 @@
 //! items is a stable interface.
 
 #[doc(hidden)]
+pub mod assemble;
+#[doc(hidden)]
 pub mod decision;
 #[doc(hidden)]
-pub mod snapshot;
-#[doc(hidden)]
-pub mod assemble;
+pub mod desired;
 #[doc(hidden)]
 pub mod diagnostic;
 #[doc(hidden)]
@@ -17,12 +17,12 @@ pub mod diff;
 #[doc(hidden)]
 pub mod findings;
 #[doc(hidden)]
+pub mod plan;
+#[doc(hidden)]
 pub mod predict;
 #[doc(hidden)]
 pub mod rows;
 #[doc(hidden)]
-pub mod desired;
-#[doc(hidden)]
-pub mod plan;
+pub mod snapshot;
 #[doc(hidden)]
 pub mod time;
