@@ -382,6 +382,22 @@ fn stored_plans_and_gateway_stores_hold() {
     }
 }
 
+#[test]
+#[ignore = "ci"]
+fn reader_is_not_denied_after_a_restart() {
+    let mut cluster = Cluster::of(4).open_pack(WITH_PLANS, DAY / 2);
+    let file = path(&cluster, "cluster.toml");
+    // The coordinator's first reading of the readers finds no node.
+    cluster.stop_coordinator();
+    (1..=4).for_each(|node| assert!(cluster.stop(node).success()));
+    cluster.start_coordinator();
+    (1..=4).for_each(|node| cluster.start_node(node));
+    eventually("the nodes serve", || {
+        cluster.operator(&["plan", "--check", &file]).status.success()
+    });
+    ok(cluster.quorate("auditor", &["plan", "--check", &file], b""));
+}
+
 fn gateway(cluster: &Cluster, args: &[&str]) -> Command {
     let mut command =
         cluster.command("client", binary("quorate-gateway").to_str().expect("a path in UTF-8"));

@@ -10,15 +10,23 @@ use crate::{
     releases::EarlierCalls,
     timing,
 };
+use quorate_board::{
+    Section,
+    call::{Call, Query},
+};
 use quorate_crypto::PublicKey;
 use quorate_host::sync::lock;
-use quorate_quorum::{Outcome, reads::Read};
+use quorate_quorum::{
+    Outcome,
+    board::{Reading, parse},
+    reads::Read,
+};
 use quorate_rpc::{
     CallerRelease, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, Peer, bounded,
     stated_memberships,
     v1::{ReadableRequest, ReadableResponse, Reader as Kind, readers_client::ReadersClient},
 };
-use quorate_types::{KeyName, NodeIndex, Order};
+use quorate_types::{Format, KeyName, NodeIndex, Order};
 use std::{
     collections::{BTreeSet, HashSet},
     sync::{Arc, Mutex},
@@ -93,8 +101,8 @@ pub(crate) struct Readers {
     known_lookups: Semaphore,
     /// The permits for reads beside such a look-up.
     early_reads: Semaphore,
-    /// The clients that operators have named as readers.
-    named: Mutex<BTreeSet<PublicKey>>,
+    /// The clients that operators have named as readers, once a node has shown its board.
+    named: Mutex<Option<BTreeSet<PublicKey>>>,
     pub(crate) earlier: EarlierCalls,
 }
 
@@ -112,17 +120,51 @@ impl Readers {
         }
     }
 
-    /// Takes the operators' list of the clients that read everything.
-    pub(crate) fn name(&self, rule: &quorate_board::readers::Rule) {
-        *lock(&self.named) = rule.0.iter().map(|reader| reader.client).collect();
+    /// Takes the operators' list of the clients that read everything, unless no node has answered.
+    pub(crate) fn name(&self, reading: &Reading) {
+        if !reading.by.is_empty() {
+            let rule = quorate_board::readers::in_force(&reading.sheet());
+            *lock(&self.named) = Some(rule.0.iter().map(|reader| reader.client).collect());
+        }
+    }
+
+    /// Reads that list for a caller who comes before the background task has read it.
+    async fn read_names(&self, until: Deadline) {
+        let until = until.within(timing::LOOKUP_TIMEOUT);
+        let nonce = Query::marked_nonce(rand::random());
+        let query = Query { nonce, section: Section::Cooling, only: None, viewer: None };
+        let ask = |node, call: Call| async move {
+            let soon = until.within(timing::BOARD_DIGEST_TIMEOUT);
+            parse(&self.nodes.pool.call_board(node, call.to_bytes(), soon).await?)
+        };
+        self.name(&Reading::read(&self.nodes.cluster(), &query, &Reading::default(), ask).await);
+    }
+
+    /// Returns whether a caller is on that list, or `None` while the list is unknown.
+    fn is_named(&self, caller: &Caller) -> Option<bool> {
+        let named = lock(&self.named);
+        named.as_ref().map(|named| caller.identity.is_some_and(|key| named.contains(&key)))
     }
 
     /// Returns whether a peer is on that list, and the nodes know it as a client that is not revoked.
-    pub(crate) async fn is_reader(&self, peer: Option<Peer>, until: Deadline) -> bool {
-        let Some(peer) = peer.filter(|peer| lock(&self.named).contains(&peer.key)) else {
-            return false;
+    ///
+    /// # Errors
+    /// Fails if the peer is on the list, and the nodes cannot be asked about it.
+    pub(crate) async fn is_reader(
+        &self,
+        peer: Option<Peer>,
+        until: Deadline,
+    ) -> Result<bool, Fault> {
+        let caller = peer.map(Caller::from_peer);
+        let Some(caller) = caller.filter(|caller| self.is_named(caller) != Some(false)) else {
+            return Ok(false);
         };
-        matches!(self.reader(Caller::from_peer(peer), until).await, Ok(Reader::Party))
+        let reader = self.reader(caller.clone(), until).await;
+        match reader {
+            _ if self.is_named(&caller) != Some(true) => Ok(false),
+            Err(fault) if !fault.kind.is_decision() => Err(fault),
+            reader => Ok(matches!(reader, Ok(Reader::Party))),
+        }
     }
 
     /// Runs a read beside the check of its caller, which saves a round trip to the nodes.
@@ -154,6 +196,9 @@ impl Readers {
             return Ok(Reader::Party);
         }
         let kind = self.judge(&caller, Vec::new(), until).await?.kind;
+        if kind == Kind::Client && self.is_named(&caller).is_none() {
+            Box::pin(self.read_names(until)).await;
+        }
         self.admit(caller, kind)
     }
 
@@ -244,9 +289,7 @@ impl Readers {
         }
         match kind {
             Kind::Party => Ok(Reader::Party),
-            Kind::Client if caller.identity.is_some_and(|key| lock(&self.named).contains(&key)) => {
-                Ok(Reader::Party)
-            }
+            Kind::Client if self.is_named(&caller) == Some(true) => Ok(Reader::Party),
             Kind::Client => Ok(Reader::Client(caller)),
             Kind::Stranger => {
                 // Strangers are counted, not logged, so that they cannot fill the disk.

@@ -35,7 +35,7 @@ impl Authority for AuthorityService {
         };
         let peer = Peer::from_request(&request);
         if !peer.is_some_and(|peer| is_open(&peer))
-            && !self.0.readers.is_reader(peer, deadline(&request)).await
+            && !self.0.readers.is_reader(peer, deadline(&request)).await?
         {
             return Err(Fault::denied("nodes answer operators about orders").into());
         }

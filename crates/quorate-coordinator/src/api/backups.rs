@@ -65,7 +65,7 @@ impl Backups for BackupsService {
             Some(key) => {
                 self.0.readers.reader_for_key(Caller::new(&request), key, deadline).await?
             }
-            None if self.0.readers.is_reader(Peer::from_request(&request), deadline).await => {
+            None if self.0.readers.is_reader(Peer::from_request(&request), deadline).await? => {
                 Reader::Party
             }
             None => self.check_keeper(&request).map(|()| Reader::Party)?,

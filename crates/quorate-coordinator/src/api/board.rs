@@ -30,7 +30,7 @@ impl Board for BoardService {
         let is_operator = |key| self.0.cluster().roster().is_operator(key);
         let only_reads = matches!(call, Ok(Call::List(_) | Call::Fetch(..)));
         let is_admitted = peer.as_ref().is_some_and(|key| is_operator(key) || viewer == Some(*key))
-            || (only_reads && self.0.readers.is_reader(caller, deadline).await);
+            || (only_reads && self.0.readers.is_reader(caller, deadline).await?);
         if !is_admitted {
             return Err(
                 Fault::denied("the board is for operators; a client calls as itself").into()

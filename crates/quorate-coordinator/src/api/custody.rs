@@ -58,7 +58,7 @@ impl Shares for CustodyService {
         let deadline = Deadline::from_metadata(request.metadata(), timing::SHARE_PROOF_TIMEOUT);
         let SharesRequest { node, query } = request.into_inner();
         let is_admitted = peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key))
-            || (asks_for_report(&query) && self.0.readers.is_reader(peer, deadline).await);
+            || (asks_for_report(&query) && self.0.readers.is_reader(peer, deadline).await?);
         if !is_admitted {
             return Err(Fault::denied("nodes prove their shares to operators").into());
         }

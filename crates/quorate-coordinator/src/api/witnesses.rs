@@ -36,7 +36,7 @@ impl Witnesses for WitnessesService {
         let until = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
         // A reader's `doctor` must see the alarms that an operator's sees.
         let is_reader = request.get_ref().alarms_only
-            && self.0.readers.is_reader(Peer::from_request(&request), until).await;
+            && self.0.readers.is_reader(Peer::from_request(&request), until).await?;
         let (request, deadline) = if is_reader { forward(request)? } else { self.admit(request)? };
         let node = node(request.get_ref().node)?;
         let mut client = self.0.carrier.cosigning(node)?;

@@ -52,7 +52,7 @@ pub(crate) async fn run(catch_up: Arc<CatchUp>, readers: Arc<crate::readers::Rea
     loop {
         board.spread(&board.nodes.all(), Deadline::after(timing::ORDER_TIMEOUT)).await;
         if let Some(reading) = board.reading(Section::Cooling) {
-            readers.name(&quorate_board::readers::in_force(&reading.sheet()));
+            readers.name(&reading);
         }
         let _ = timeout(timing::BOARD_INTERVAL, board.posted.notified()).await;
         // The author is still calling the other nodes.
