@@ -248,7 +248,7 @@ fn fork_report_keeps_its_bytes() {
 
     let chain = ChainId::Key("k".parse().unwrap());
     let report = ForkReport(vec![OpenFork { chain, kept: Hash([1; 32]), refused: Hash([2; 32]) }]);
-    let bytes = [&b"QFKR\0\x01\0\0\0\x01\x02\0\0\0\x01k"[..], &[1; 32], &[2; 32]].concat();
+    let bytes = [&b"QFKR\0\x01\0\x01\x02\0\0\0\x01k"[..], &[1; 32], &[2; 32]].concat();
     assert_eq!(report.to_bytes(), bytes);
     assert_eq!(ForkReport::from_bytes(&bytes).unwrap(), report);
 }
