@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs lives with fresh seeds, and keeps the shrunk steps of those that fail (docs/internals/model-based-test.md)."""
+"""Runs lives with fresh seeds, and keeps the shrunk steps of those that fail."""
 
 # ruff: noqa: S603, S607
 
