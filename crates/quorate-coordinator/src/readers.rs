@@ -2,7 +2,7 @@
 //!
 //! Operators, coordinators and nodes read everything. A client reads about the keys that it may
 //! use, and strangers read nothing. The nodes classify each caller by their newest orders. The
-//! coordinator caches none of this, so it decides correctly from the moment it starts.
+//! coordinator keeps only the list of named readers, which it reads from the board.
 
 use crate::{
     metrics::Metrics,
