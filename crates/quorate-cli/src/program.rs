@@ -34,9 +34,10 @@ pub fn main() -> ExitCode {
             return fail(&Failure::io("no threads can be started", &error), output);
         }
     };
+    let arguments = quorate_types::invitation::join_arguments(std::env::args_os());
     // Parsing needs the runtime, because resolving a node's name can fetch a newer roster.
     let CommandLine { cli, ineffective } =
-        match runtime.block_on(CommandLine::read(std::env::args_os())) {
+        match runtime.block_on(CommandLine::read(arguments)) {
             Ok(line) => line,
             // Help and version are errors to clap too, but go to stdout and stay text.
             Err(error) if error.use_stderr() && asks_for_json() => {
