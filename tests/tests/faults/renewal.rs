@@ -184,13 +184,8 @@ fn renewal_survives_a_kill_of_any_party() {
             let mut trial =
                 Trial { cluster: &mut cluster, fault: &fault, victim, is_struck: false };
             trial.until_done(ALICE, &line);
-            let mut last = trial.until_done(BOB, &line);
-            // Half a reading of the inbox can miss signatures. The command then asks for another operator.
-            if trial.is_struck && json(&last)["stage"] == "signatures" {
-                println!("kill {step}: {}{}", stderr(&last), json(&last));
-                last = trial.until_done(ALICE, &line);
-            }
-            assert_eq!(json(&last)["stage"], "closed");
+            let last = trial.until_done(BOB, &line);
+            assert_eq!(json(&last)["stage"], "closed", "kill {step}: {}", stderr(&last));
             let is_struck = trial.end();
             cluster.wait_until_serving();
             ok(&administer(&cluster, 1, "erase-former"));
