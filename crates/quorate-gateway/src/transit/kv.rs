@@ -23,7 +23,11 @@ use path::{decode, encode};
 use quorate_client::{Client, EncryptionContext, KeyName, Plaintext, Purpose};
 use quorate_host::sync;
 use quorate_records::{Kind, Needs, Record, Store};
-use std::{collections::BTreeSet, sync::{Arc, Mutex}, time::Instant};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+    time::Instant,
+};
 
 /// The secrets of all mounts.
 pub(super) struct Secrets {
@@ -59,7 +63,8 @@ pub(super) struct SecretRequest<'a> {
 impl Secrets {
     pub(super) fn new(door: &Door, store: Store, key: &str) -> Result<Self, StartError> {
         door.check_key(key, Purpose::Wrap);
-        let key_check = Arc::new(KeyCheck::new(store.clone(), door.backend().client().clone(), key));
+        let key_check =
+            Arc::new(KeyCheck::new(store.clone(), door.backend().client().clone(), key));
         let key = key.parse().map_err(StartError::config)?;
         Ok(Self {
             store,
