@@ -26,7 +26,7 @@ fn unprotected_cluster_is_not_safe(cluster: &Cluster) {
     let output = run(cluster, "operator-1", "doctor FILE --check");
     assert_exit(&output, 6);
     assert!(output.stdout.starts_with(b"NOT SAFE"));
-    let report = ask(cluster, "doctor FILE");
+    let report = checked(cluster, "operator-1", "doctor FILE");
     let lacking = ["archive", "backup", "cooling-off", "coordinators", "kek", "refresh"];
     assert_eq!(subjects(&report, "warning"), lacking);
     let findings = report["findings"].as_array().unwrap();
@@ -47,7 +47,7 @@ fn unprotected_cluster_is_not_safe(cluster: &Cluster) {
     // The second coordinator does not run, and an outage cannot be accepted.
     let reasons = lacking.map(|risk| format!("{risk} = \"a trial\"\n"));
     write(cluster, &format!("[accept]\n{}", reasons.concat()));
-    let report = ask(cluster, "doctor FILE");
+    let report = checked(cluster, "operator-1", "doctor FILE");
     assert_eq!(subjects(&report, "warning"), ["coordinators"]);
     assert_eq!(report["accepted"][0]["reason"], "a trial");
 }
@@ -64,13 +64,21 @@ fn doctor_names_risks_and_readers_only_read() {
     let key = "[keys.k]\nthreshold = 2\nclients = [\"app\"]\n";
     let text = [rules, accept, key, &clients(cluster, &["ci", "app"]), &backup(cluster)].concat();
     ok(&apply(cluster, &text));
+    ok(&run(cluster, "ci", "plan FILE"));
     eventually("the key is backed up", || {
         run(cluster, "operator-1", "doctor FILE --check").status.success()
     });
-    let report = json(&run(cluster, "ci", "--output json doctor FILE --check"));
+    let report = checked(cluster, "ci", "doctor FILE");
     assert_eq!(report["safe"], true);
-    assert_eq!(report["findings"], ask(cluster, "doctor FILE")["findings"]);
+    assert_eq!(report["findings"], checked(cluster, "operator-1", "doctor FILE")["findings"]);
     assert_exit(&run(cluster, "ci", "plan FILE --check"), 0);
+    for (home, line, gaps) in
+        [("operator-1", "--direct doctor", "unchecked"), ("app", "cluster status", "omitted")]
+    {
+        let report = json(&run(cluster, home, &format!("--output json {line}")));
+        assert!(report[gaps].to_string().contains("the content of the backup"), "{report}");
+        assert!(!subjects(&report, "warning").contains(&"backups".into()), "{report}");
+    }
 
     write(cluster, &text.replace("[\"app\"]", "[\"app\", \"ci\"]"));
     assert_exit(&run(cluster, "ci", "plan FILE --check"), 6);
@@ -94,19 +102,12 @@ fn doctor_names_risks_and_readers_only_read() {
     write(cluster, &text);
     assert_exit(&run(cluster, "app", "doctor FILE --check"), 3);
     ok(&apply(cluster, &text.replace("readers = [\"ci\"]", "readers = []")));
-    eventually("the reader is one no more", || {
-        run(cluster, "ci", "plan FILE").status.code() == Some(3)
-    });
+    assert_exit(&run(cluster, "ci", "plan FILE"), 3);
 }
 
 /// Returns a home's finding with this code, from a report in which everything is checked.
 fn finding(cluster: &Cluster, home: &str, code: &str) -> Option<Value> {
-    let mut report = Value::Null;
-    eventually("everything is checked", || {
-        let output = run(cluster, home, "--output json doctor");
-        report = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        report["unknown"] == json!([])
-    });
+    let report = checked(cluster, home, "doctor");
     report["findings"].as_array().unwrap().iter().find(|found| found["code"] == code).cloned()
 }
 
@@ -130,7 +131,7 @@ fn doctor_sees_forks_and_vetoed_plans() {
     let fork = finding(cluster, "ci", "orders_forked").expect("the reader sees the fork");
     assert_eq!(fork["fields"]["key"], "k");
     order(cluster, fork["remedy"]["command"].as_str().unwrap().strip_prefix("quorate ").unwrap());
-    assert_eq!(finding(cluster, "ci", "orders_forked"), None);
+    eventually("the last node has its end", || finding(cluster, "ci", "orders_forked").is_none());
 
     order(cluster, "cooling-off set 48h");
     assert_exit(&apply(cluster, &text.replace("[\"a\"]", "[\"b\"]")), 8);
