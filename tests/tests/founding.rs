@@ -157,7 +157,10 @@ fn replace_seeds(reader: &Reader) {
 }
 
 fn assert_later_operator_gets_the_settings(reader: &Reader) {
-    reader.must("bob", "quorate operator keygen --dir later --name gil --roster .quorate/roster.json");
+    reader.must(
+        "bob",
+        "quorate operator keygen --dir later --name gil --roster .quorate/roster.json",
+    );
     let settings = reader.must("bob", "cat later/quorate.toml");
     assert_eq!(settings, reader.must("alice", "cat .quorate/quorate.toml"));
     ["strict = true", "threshold = 3"].iter().for_each(|line| assert_has(&settings, line));
