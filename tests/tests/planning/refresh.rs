@@ -48,7 +48,7 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
     assert_all_are_refreshed(cluster, &versions);
     assert!(opens(cluster, "client", &early));
     assert!(sealed.iter().all(|(client, sealed)| opens(cluster, client, sealed)));
-    assert_no_drift(cluster);
+    assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 0);
 
     let findings = || ask(cluster, "doctor FILE").to_string();
     eventually("no refresh is overdue", || findings().contains("shares are refreshed every"));
