@@ -19,7 +19,7 @@ use quorate_board::{
     renewal::declaration,
     sequel::{self, SignedPaper},
 };
-use quorate_control::snapshot::{Key, Part, Snapshot, Unknown};
+use quorate_control::snapshot::{Key, Part};
 use quorate_crypto::{PublicKey, hash::Label};
 use quorate_types::{Action, Format, Hash, KeyName, Roster, Signed, SignedOrder, signed::MAX_BODY};
 use std::{
@@ -131,7 +131,8 @@ impl Sequel {
     ) -> Result<Self, AdminError> {
         let operator = admin.operator;
         let basis = Arc::new(Basis::new(&operator.cluster(), roster, admin.now()));
-        let snapshot = Box::pin(observe(operator, &basis)).await?;
+        // A coordinator's answers are held against the nodes' signed inventories.
+        let snapshot = operator.observe(&Scope::new([Part::Keys])).await.complete()?.snapshot;
         let is_kept = |name: &KeyName, key: &Key| key.exists() && !snapshot.is_deleted(name);
         let observed = snapshot.keys.iter().flatten().filter(|(name, key)| is_kept(name, key));
         let observed: HashMap<_, _> = observed.map(|(name, key)| (name.to_string(), key)).collect();
@@ -316,17 +317,6 @@ impl Sequel {
 
 /// The bytes of a public key with its signature.
 const SIGNER_BYTES: usize = 32 + 64;
-
-/// Reads the nodes' signed inventories, against which a coordinator's answers are held.
-async fn observe(operator: &Operator, basis: &Basis) -> Result<Snapshot, Error> {
-    let seen = operator.observe(&Scope::new([Part::Keys])).await;
-    // With half of the nodes dead, one must be replaced before most can answer. No key moves until then.
-    let is_ahead = basis.hash != operator.cluster().roster_hash();
-    if is_ahead && matches!(seen.snapshot.keys, Err(Unknown::TooFewNodes { .. })) {
-        return Ok(seen.snapshot);
-    }
-    Ok(seen.complete()?.snapshot)
-}
 
 /// Derives a key's orders in a task of its own, so that the verification of records uses all cores.
 async fn derive(
