@@ -1,7 +1,8 @@
 //! A relay drops, swaps or replays each letter of a meeting in turn.
 //!
 //! An undisturbed meeting shows which letters exist. A replay comes from that meeting of the same
-//! parties, and a swap from another cluster's.
+//! parties, and a swap from another cluster's. `QUORATE_LETTER` selects the letters whose printed
+//! description contains its value.
 
 use super::{
     dialogue::own_code,
@@ -119,7 +120,11 @@ fn faulty_relay_loses_nothing_in_a_recovery() {
 fn sweep(new_team: fn() -> Team, meeting: impl Fn(&mut Team, Option<Fault>) -> Record) {
     let foreign = meeting(&mut new_team(), None);
     let mut team = new_team();
-    for (frame, earlier) in meeting(&mut team, None) {
+    let (mut record, chosen) =
+        (meeting(&mut team, None), std::env::var("QUORATE_LETTER").unwrap_or_default());
+    record.retain(|frame, _| format!("{frame:?}").contains(&chosen));
+    assert!(!record.is_empty());
+    for (frame, earlier) in record {
         let others = [("swaps", foreign.get(&frame).cloned()), ("replays", Some(earlier))];
         // Empty letters are all alike.
         let others = others.into_iter().filter(|(_, letter)| letter.iter().any(|l| !l.is_empty()));
@@ -221,10 +226,13 @@ fn stopped_cluster() -> Team {
     let file =
         format!("[clients]\nshop = '{}'\n[keys.k]\nthreshold = 2\nclients = ['shop']", card.key);
     fs::write(team.dir.path().join("key.toml"), file).unwrap();
+    team.await_nodes();
     team.repeat("alice", "apply ../key.toml --yes", 9);
     team.repeat("bob", "apply ../key.toml --yes", 0);
     team.repeat("shop", "encrypt --key k ../founding.toml --out secret.qrt", 0);
     team.services.clear();
+    team.exits.clear();
+    team.screens.clear();
     shell(&team, "mkdir .copy && cp -a * .copy");
     team
 }

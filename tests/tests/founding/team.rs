@@ -99,6 +99,10 @@ impl Team {
         }
     }
 
+    pub(super) fn await_nodes(&mut self) {
+        self.until(|team| team.spawn("alice", "cluster status").finish().1.contains("3 serve"));
+    }
+
     pub(super) fn spawn(&self, party: &str, arguments: &str) -> Dialogue {
         let (folder, mut command) = (self.file(party, ""), Command::new(binary(program(party))));
         fs::create_dir_all(&folder).unwrap();

@@ -100,7 +100,8 @@ async fn deal(
     names.iter().try_for_each(|name| room.send_file(&files, name)).map_err(failed)?;
     // The host must not find this letter before the files.
     room.wait(&|_| false, |_| Some(())).await.map_err(failed)?;
-    room.send(topic::DONE, names.join("\n"));
+    let codes = dealt.disks.iter().map(|disk| Ok(code(&fs::read(&disk.file)?)));
+    room.send(topic::DONE, codes.collect::<io::Result<Vec<_>>>().map_err(failed)?.join("\n"));
     room.letter(invitation.host, &topic::received(&site.name)).await.map_err(failed)?;
     let folder = format!("{OLD}{}", hash.short());
     durable::replace(&new.join(DEALT), folder.as_bytes(), 0o644)

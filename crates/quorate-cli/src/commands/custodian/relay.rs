@@ -10,7 +10,7 @@ use crate::{
     io::output::{Render, Report},
 };
 use quorate_rpc::room::{Letters, Room, topic};
-use quorate_types::invitation::Invitation;
+use quorate_types::invitation::{Invitation, code};
 
 pub(crate) async fn deal(
     invitation: &Invitation,
@@ -39,7 +39,7 @@ pub(crate) async fn deal(
     let name = dealt.dealt.file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     room.send_file(folder.path(), &name).map_err(failed)?;
     flush(room).await?;
-    room.send(topic::DONE, name);
+    room.send(topic::DONE, code(&std::fs::read(&dealt.dealt.file).map_err(failed)?));
     // The leader stops collecting once it has enough dealings, and then sends no further receipt.
     let receipt = topic::received(invitation.guest.name());
     let outcome = |letters: &Letters| {

@@ -246,14 +246,13 @@ async fn collect_dealings(
     flush(&mut meeting.room).await
 }
 
-/// Returns whether a guest has finished, and the files that it names have arrived undamaged.
+/// Returns whether a guest has finished, and the files whose codes it names have arrived.
 fn has_dealt(letters: &Letters, guest: PublicKey) -> bool {
-    let is_whole = |name: &str| {
-        let file = letters.get(&(guest, format!("file/{name}")));
-        file.is_some_and(|file| quorate_recovery::volume::read(file).1.is_none())
-    };
-    let names = letters.get(&(guest, topic::DONE.into()));
-    names.is_some_and(|names| String::from_utf8_lossy(names).lines().all(is_whole))
+    letters.get(&(guest, topic::DONE.into())).is_some_and(|named| {
+        let own = letters.iter().filter(|((sender, _), _)| *sender == guest);
+        let arrived: Vec<String> = own.map(|(_, file)| invitation::code(file)).collect();
+        String::from_utf8_lossy(named).lines().all(|named| arrived.iter().any(|own| own == named))
+    })
 }
 
 /// Waits until a new coordinator's service has taken the place of its `join`, which only relays. Both answer
