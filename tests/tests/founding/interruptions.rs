@@ -49,6 +49,7 @@ fn everybody_stops_and_repeats_a_founding() {
         team.ends(party, 0, " test");
     }
     team.serve(&[RELAY, "node-1", "node-3"]);
+    team.await_nodes();
     team.repeat("alice", "apply --yes", 9);
     team.repeat("bob", "apply --yes", 0);
     team.repeat("alice", "doctor --check", 0);
