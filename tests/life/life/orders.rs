@@ -1,12 +1,12 @@
 //! The ways on which a decision gets its signatures.
 
-use super::Life;
+use super::{Life, commands::REUSE, mistakes::check_refused};
 use crate::{
     failure::{Result, ensure},
     model::{Forecast, Subject},
     step::{
         Decision::{self, *},
-        Step,
+        Name, Step,
     },
     world::{Ran, list, text, users::MESSAGE},
 };
@@ -19,6 +19,10 @@ impl Life {
     pub(super) fn decide(&mut self, step: Step, decision: Decision) -> Result {
         let is_holders = matches!(step, Step::Holder(_));
         let waits = !is_holders && self.model.must_wait(decision);
+        if matches!(decision, Create(name, ..) | Import(name, ..) if self.model.is_lost(name)) {
+            let unaware = self.command(decision)?.replace(REUSE, "");
+            check_refused(&self.world.quorate(&self.operator(), &unaware))?;
+        }
         let (id, ran) = match step {
             Step::Holder(_) => {
                 (None, self.world.quorate("client", &self.holders_command(decision)?))
@@ -27,7 +31,7 @@ impl Life {
             _ => self.use_inbox(decision)?,
         };
         // A rule that waits is on the board, and its command is done.
-        let is_announced = waits && !is_posting(decision);
+        let is_announced = waits && !decision.is_posting();
         let ran = ran.exits(if is_announced { &[WAITS] } else { self.done(decision) })?;
         if waits {
             let id = if is_announced { ran.digits_after("order veto ")? } else { ran.order()? };
@@ -179,6 +183,13 @@ impl Life {
         Ok(ran)
     }
 
+    pub(super) fn stall(&mut self, name: Name) -> Result {
+        let to = self.model.keys[&name].newest().committee.raised();
+        check_refused(&self.submit_files(Move(name, to))?)?;
+        self.model.foresee(Step::Stall(name));
+        Ok(())
+    }
+
     pub(super) fn withdraw(&self, decision: Decision) -> Result {
         let ([author, _], done) = (self.homes(Some(decision)), self.done(Seal));
         let id = self.world.quorate(&author, &self.command(decision)?).exits(done)?.order()?;
@@ -189,6 +200,12 @@ impl Life {
     }
 
     pub(super) fn veto(&mut self, decision: Decision) -> Result {
+        self.veto_orders(decision)?;
+        self.note_veto(decision);
+        Ok(())
+    }
+
+    pub(super) fn veto_orders(&self, decision: Decision) -> Result {
         self.veto_id(&self.id_of(decision))?;
         if matches!(decision, Drain(..)) {
             // Each key's orders wait by themselves.
@@ -205,7 +222,6 @@ impl Life {
                 }
             }
         }
-        self.note_veto(decision);
         Ok(())
     }
 
@@ -266,9 +282,4 @@ impl Life {
         let [from, to] = [from, to].map(|home| self.world.path(home).join("roster.json"));
         Ok(fs::copy(from, to).map(drop)?)
     }
-}
-
-/// Returns whether a decision that can wait does so on the board, without an announcement.
-pub(super) fn is_posting(decision: Decision) -> bool {
-    matches!(decision, EndCoolingOff(_) | EndApproval(..) | EndHybrid | EndOwner | GiveMandate(_))
 }
