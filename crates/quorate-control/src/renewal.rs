@@ -69,7 +69,8 @@ fn about_version(
 
     let has_frozen =
         |node| freezes().any(|f| f.node == Some(node) && f.target.covers(Some(name), None));
-    let frozen: Vec<_> = others().map(|m| m.index).filter(|node| has_frozen(*node)).collect();
+    // A freeze stays in the home, so the next identity obeys it too.
+    let frozen: Vec<_> = committee.indices().filter(|node| has_frozen(*node)).collect();
     // The renewed node receives, but cannot deal.
     let can_move = n - frozen.len() >= usize::from(terms.q).max(t + 1);
     found.extend(frozen.into_iter().map(if can_move { Concern::LeftOut } else { Concern::Frozen }));

@@ -102,7 +102,7 @@ impl Model {
         let held = || self.living().filter(|(.., v)| v.committee.nodes.has(node));
         let is_halted = held().any(|(.., v)| self.halts(v.committee.nodes.without(node)));
         let is_frozen = held().any(|(name, _, v)| {
-            let frozen = self.keys[&name].frozen_at.minus(self.away).without(node);
+            let frozen = self.keys[&name].frozen_at.minus(self.away);
             frozen.and(v.committee.nodes).count() > v.absences
         });
         let lacks_spare = self.spare_risk(stage) == Risk::Certain;
@@ -280,7 +280,7 @@ impl Model {
 
     fn can_follow(&self, key: &Key, version: &Version) -> bool {
         let nodes = version.committee.nodes;
-        let present = nodes.minus(self.away).minus(key.frozen_at.minus(version.replaced));
+        let present = nodes.minus(self.away).minus(key.frozen_at);
         !self.halts(nodes) && nodes.minus(present).count() <= version.absences
     }
 

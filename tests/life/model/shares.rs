@@ -60,8 +60,7 @@ impl Model {
                     copy.absences = absences;
                 }
                 version.former.push(std::mem::replace(&mut version.committee, committee));
-                version.holders =
-                    committee.nodes.minus(self.away).minus(key.frozen_at.minus(version.replaced));
+                version.holders = committee.nodes.minus(self.away).minus(key.frozen_at);
                 version.absences = absences.min(committee.most_absences());
                 (version.replaced, version.in_former_homes) = Default::default();
                 (version.absentee, version.ordered) = (None, None);
