@@ -11,6 +11,7 @@ const ALICE: &str = "operator-1";
 const BOB: &str = "operator-2";
 const HOLDER: &str = "client";
 const USAGE: i32 = 2;
+const COOLS_OFF: i32 = 8;
 const LOSING: &str = "--accept-lost-keys";
 const FRAGILE: &str = "--threshold 3 --acknowledge-fragile";
 
@@ -68,7 +69,11 @@ fn populate(cluster: &Cluster) -> [Vec<u8>; 3] {
     order(cluster, "key disable app/banned");
     order(cluster, "key create guarded --client client --grant-days 9");
     order(cluster, "cooling-off set 48h --key guarded");
-    order(cluster, "key grant guarded --client client");
+    let waiting = file(cluster, "waiting.order");
+    let grant = format!("key grant guarded --client client --days 99 --order-out {waiting}");
+    ok(&quorate(cluster, ALICE, &grant));
+    ok(&quorate(cluster, BOB, &format!("order sign {waiting} --yes")));
+    ends(&quorate(cluster, BOB, &format!("order submit {waiting}")), COOLS_OFF);
     [("files", "--threshold 2"), ("payroll", FRAGILE), ("reused", FRAGILE)].map(|(key, shape)| {
         order(cluster, &format!("key create {key} --client client {shape}"));
         cluster.encrypt(key, PLAINTEXT.as_bytes())

@@ -178,7 +178,7 @@ impl Review {
         operator.put_rosters(operator.cluster().chain()).await?;
         let holdings = Holdings::prove(operator, recovery).await?;
         let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
-        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.is_back(to));
+        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.can_serve(to));
         if back.is_empty() {
             return Err(RecoveryError::NothingBack);
         }

@@ -70,6 +70,13 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
             .await
             .map_err(|f| f.reworded(|why| format!("{why}: see --new-coordinator")))?,
     };
+    // A late disk needs a recovery of its own, and the first one's folder may still be there.
+    if !args.plan.adopt.is_empty()
+        && let Ok(earlier) = folder.recovery(home.cluster())
+        && args.plan.adopt.iter().any(|key| !earlier.plan().choices().adopted.contains(key))
+    {
+        folder.check_unused()?;
+    }
     let guests = args.guests(&home, &me)?;
     let mut meeting =
         Meeting::open((home.dir(), &identity), &relay, Occasion::Recovery, guests, args.anew)?;
