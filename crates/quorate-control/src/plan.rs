@@ -171,6 +171,10 @@ impl<'a> Planner<'a> {
         let (mut state, mut items) = (self.snapshot.clone(), Vec::new());
         for (phase, subject, intent) in self.intents {
             let decision = match intent {
+                Intent::Order(Action::SetGroup(mut group)) => {
+                    approvals::keep_supervised(&mut group, self.snapshot, self.desired);
+                    state.draft(Action::SetGroup(group))
+                }
                 Intent::Order(action) => state.draft(action),
                 Intent::Notice(notice) => state.decide(Content::Notice(notice)),
                 Intent::Replacement(mut rule) => {

@@ -92,7 +92,7 @@ fn compare(
     match (subject, action(waiting), next.and_then(action)) {
         (Subject::Value(revised @ (Revised::Access(_) | Revised::Group(_))), Some(value), next) => {
             let next = next.or_else(|| Some(&snapshot.settings.get(revised)?.served))?;
-            match effect(&staying(snapshot, desired, value), next) {
+            match effect(&staying(snapshot, desired, value), &staying(snapshot, desired, next)) {
                 change if change.withdraws => None,
                 change if change.gives => Some(Progress::Deferred),
                 _ => Some(Progress::Waiting),

@@ -113,6 +113,21 @@ fn restriction_overtakes_a_gain_and_goes_alone() {
 }
 
 #[test]
+fn failed_revocation_frees_nobody_from_approvals() {
+    let tables = |member| {
+        format!(
+            "[groups.g0]\nmembers = ['{member}']\n[keys.k0]\napprovals = [{{ group = 'g0', approvers = ['c3'] }}]\n"
+        )
+    };
+    let (before, revoked) = (cluster(&[&tables("c0")]), world::client(0).client);
+    let entry = format!("c0 = \"{revoked}\"\n");
+    let text = file(&tables("c1")).text.replace(&entry, "") + "[revoked]\n" + &entry;
+    let steps = compare(&before, &parse(&text)).1.steps();
+    let group = applied(&before, &steps[1..]).group(&world::group_name(0)).unwrap().clone();
+    assert!(group.contains(&revoked) && group.contains(&world::client(1).client));
+}
+
+#[test]
 fn renamed_group_undoes_and_restricts_nothing() {
     let tables = |group: &str| {
         format!(
