@@ -140,6 +140,10 @@ impl Life {
             }
             ["order", "approve", id] => format!("order approve {id} --yes"),
             ["order", "again", id, ..] => format!("order again {id}"),
+            // Operators no longer want what was to follow an overtaken order.
+            ["order", "waiting", ..] if finding["about"] == "dropped" => {
+                return self.veto_id(text(&finding["fields"]["vetoable"]));
+            }
             ["key", "show", ..] => return self.finish_deletions(finding),
             // Each deletion that is left is meant, and only needs its time.
             ["key", "cancel-deletion", ..] => return Ok(()),

@@ -82,12 +82,7 @@ impl Life {
         let alone = |home: &str| Ok((None, self.world.quorate(home, &line)));
         match decision {
             FreezeAlone(_) => return alone(&first),
-            Thaw(target)
-                if self.model.freezes[&target]
-                    .is_some_and(|lone| first == format!("operator-{}", lone.author)) =>
-            {
-                return alone(&first);
-            }
+            Thaw(_) if self.lifts_alone(&first, decision) => return alone(&first),
             RenewMandate => {
                 self.world.quorate(&first, &line).exits(self.done(decision))?;
                 return alone(&second);
@@ -120,6 +115,12 @@ impl Life {
             );
         }
         Ok((Some(id), ran))
+    }
+
+    /// The author of an unconfirmed freeze lifts it without a proposal.
+    fn lifts_alone(&self, home: &str, decision: Decision) -> bool {
+        let Thaw(target) = decision else { return false };
+        self.model.freezes[&target].is_some_and(|lone| home == format!("operator-{}", lone.author))
     }
 
     /// Runs a command that goes on once somebody else has approved.
@@ -191,7 +192,8 @@ impl Life {
     }
 
     pub(super) fn withdraw(&self, decision: Decision) -> Result {
-        let ([author, _], done) = (self.homes(Some(decision)), self.done(Seal));
+        let ([first, second], done) = (self.homes(Some(decision)), self.done(Seal));
+        let author = if self.lifts_alone(&first, decision) { second } else { first };
         let id = self.world.quorate(&author, &self.command(decision)?).exits(done)?.order()?;
         self.world
             .quorate(&author, &format!("order reject {id} --reason mistake"))

@@ -213,9 +213,11 @@ fn unsigned(order: Order) -> (Order, Signed) {
 /// head would have older terms, and would fork the chain.
 fn is_behind(heads: &Heads, versions: &[Key], observed: &snapshot::Key) -> bool {
     let number = |head: &VerifiedOrder| Some(Terms::stated(&head.order().action)?.first_number);
+    // The end of a schedule states no terms, and has this number too.
+    let shown = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
     let scheduled = observed.rotation.as_ref().map(|known| known.schedule.create.first_number);
     heads.key_order.as_ref().and_then(number) < observed.versions.values().map(|v| v.number).max()
-        || heads.rotation_order.as_ref().and_then(number) < scheduled
+        || shown.map(|schedule| schedule.create.first_number) < scheduled
         || versions.last().map(Key::version) < Some(observed.newest().terms.version)
 }
 
