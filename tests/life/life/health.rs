@@ -127,6 +127,9 @@ impl Life {
                 let report =
                     self.world.run(&format!("quorate --home {} share status", self.operator()));
                 let Some(advised) = commands(&report.stdout).next() else { return Ok(()) };
+                if advised.starts_with("cluster replace") {
+                    return self.finish_replacement(advised);
+                }
                 format!("{advised} {CONSENT}")
             }
             ["share", ..] | ["cluster", "apply"] => {
@@ -194,6 +197,15 @@ impl Life {
         // Each signer runs these.
         if matches!(words[..], ["mandate" | "cluster", "renew", ..]) {
             self.world.quorate(&self.operator(), &line).ok()?;
+        }
+        Ok(())
+    }
+
+    fn finish_replacement(&self, advised: &str) -> Result {
+        for home in self.homes(None) {
+            if self.world.quorate(&home, &format!("{advised} --yes")).ok()?.json()["done"] == true {
+                break;
+            }
         }
         Ok(())
     }
