@@ -31,7 +31,7 @@ use std::{
     collections::{BTreeSet, HashSet},
     sync::{Arc, Mutex},
 };
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::Instant};
 use tonic::Request;
 
 /// The most concurrent look-ups of callers, well below the number of calls that a node accepts.
@@ -89,6 +89,22 @@ impl Judgement {
     }
 }
 
+/// The clients that operators have named as readers.
+#[derive(Debug, Default)]
+struct Named {
+    clients: BTreeSet<PublicKey>,
+    /// When the reading that listed them began.
+    read: Option<Instant>,
+    /// When this coordinator last relayed a rule.
+    posted: Option<Instant>,
+}
+
+impl Named {
+    fn is_current(&self) -> bool {
+        self.read > self.posted
+    }
+}
+
 /// Judges callers by the roster and by what the nodes know of them.
 #[derive(Debug)]
 pub(crate) struct Readers {
@@ -101,8 +117,7 @@ pub(crate) struct Readers {
     known_lookups: Semaphore,
     /// The permits for reads beside such a look-up.
     early_reads: Semaphore,
-    /// The clients that operators have named as readers, once a node has shown its board.
-    named: Mutex<Option<BTreeSet<PublicKey>>>,
+    named: Mutex<Named>,
     pub(crate) earlier: EarlierCalls,
 }
 
@@ -120,12 +135,20 @@ impl Readers {
         }
     }
 
-    /// Takes the operators' list of the clients that read everything, unless no node has answered.
-    pub(crate) fn name(&self, reading: &Reading) {
-        if !reading.by.is_empty() {
+    /// Takes the operators' list of the clients that read everything, unless no node has answered,
+    /// or a reading that began later has ended first.
+    pub(crate) fn name(&self, reading: &Reading, began: Instant) {
+        let mut named = lock(&self.named);
+        if !reading.by.is_empty() && named.read < Some(began) {
             let rule = quorate_board::readers::in_force(&reading.sheet());
-            *lock(&self.named) = Some(rule.0.iter().map(|reader| reader.client).collect());
+            named.clients = rule.0.iter().map(|reader| reader.client).collect();
+            named.read = Some(began);
         }
+    }
+
+    /// Marks that list as outdated, so that a change holds here once its command has succeeded.
+    pub(crate) fn note_rule(&self) {
+        lock(&self.named).posted = Some(Instant::now());
     }
 
     /// Reads that list for a caller who comes before the background task has read it.
@@ -137,13 +160,12 @@ impl Readers {
             let soon = until.within(timing::BOARD_DIGEST_TIMEOUT);
             parse(&self.nodes.pool.call_board(node, call.to_bytes(), soon).await?)
         };
-        self.name(&Reading::read(&self.nodes.cluster(), &query, &Reading::default(), ask).await);
+        let (cluster, began) = (self.nodes.cluster(), Instant::now());
+        self.name(&Reading::read(&cluster, &query, &Reading::default(), ask).await, began);
     }
 
-    /// Returns whether a caller is on that list, or `None` while the list is unknown.
-    fn is_named(&self, caller: &Caller) -> Option<bool> {
-        let named = lock(&self.named);
-        named.as_ref().map(|named| caller.identity.is_some_and(|key| named.contains(&key)))
+    fn is_named(&self, caller: &Caller) -> bool {
+        caller.identity.is_some_and(|key| lock(&self.named).clients.contains(&key))
     }
 
     /// Returns whether a peer is on that list, and the nodes know it as a client that is not revoked.
@@ -156,12 +178,13 @@ impl Readers {
         until: Deadline,
     ) -> Result<bool, Fault> {
         let caller = peer.map(Caller::from_peer);
-        let Some(caller) = caller.filter(|caller| self.is_named(caller) != Some(false)) else {
+        let is_current = lock(&self.named).is_current();
+        let Some(caller) = caller.filter(|caller| !is_current || self.is_named(caller)) else {
             return Ok(false);
         };
         let reader = self.reader(caller.clone(), until).await;
         match reader {
-            _ if self.is_named(&caller) != Some(true) => Ok(false),
+            _ if !self.is_named(&caller) => Ok(false),
             Err(fault) if !fault.kind.is_decision() => Err(fault),
             reader => Ok(matches!(reader, Ok(Reader::Party))),
         }
@@ -196,7 +219,7 @@ impl Readers {
             return Ok(Reader::Party);
         }
         let kind = self.judge(&caller, Vec::new(), until).await?.kind;
-        if kind == Kind::Client && self.is_named(&caller).is_none() {
+        if kind == Kind::Client && !lock(&self.named).is_current() {
             Box::pin(self.read_names(until)).await;
         }
         self.admit(caller, kind)
@@ -216,11 +239,14 @@ impl Readers {
             return Ok(Reader::Party);
         }
         let judged = self.judge(&caller, vec![key.to_string()], until).await?;
-        let reader = self.admit(caller, judged.kind)?;
         // A name without a key passes, so that the caller gets "not found" instead of "not
         // granted".
-        let reads =
-            matches!(reader, Reader::Party) || judged.own.union(&judged.unknown).any(|at| *at == 0);
+        let is_open = judged.own.union(&judged.unknown).any(|at| *at == 0);
+        if judged.kind == Kind::Client && !is_open && !lock(&self.named).is_current() {
+            Box::pin(self.read_names(until)).await;
+        }
+        let reader = self.admit(caller, judged.kind)?;
+        let reads = is_open || matches!(reader, Reader::Party);
         if reads { Ok(reader) } else { Err(Fault::not_granted()) }
     }
 
@@ -289,7 +315,7 @@ impl Readers {
         }
         match kind {
             Kind::Party => Ok(Reader::Party),
-            Kind::Client if self.is_named(&caller) == Some(true) => Ok(Reader::Party),
+            Kind::Client if self.is_named(&caller) => Ok(Reader::Party),
             Kind::Client => Ok(Reader::Client(caller)),
             Kind::Stranger => {
                 // Strangers are counted, not logged, so that they cannot fill the disk.

@@ -1,7 +1,7 @@
 //! The service `Board`, which relays calls to a node.
 
 use crate::{state::State, timing};
-use quorate_board::call::Call;
+use quorate_board::{Section, call::Call};
 use quorate_rpc::{
     Deadline, Fault, Peer,
     v1::{BoardRequest, BoardResponse, board_server::Board},
@@ -42,6 +42,9 @@ impl Board for BoardService {
         let reply = self.0.pool.call_board(node, bytes, deadline.for_collecting()).await?;
         if matches!(call, Call::Post(..)) {
             self.0.catch_up.board.note_posting();
+        }
+        if matches!(&call, Call::Post(query, ..) if query.section == Section::Cooling) {
+            self.0.readers.note_rule();
         }
         if matches!(&call, Call::Post(query, ..) if query.section.is_logged()) {
             self.0.backups.note_order();

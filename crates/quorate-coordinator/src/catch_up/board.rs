@@ -50,9 +50,10 @@ struct Last {
 pub(crate) async fn run(catch_up: Arc<CatchUp>, readers: Arc<crate::readers::Readers>) {
     let board = &catch_up.board;
     loop {
+        let began = Instant::now();
         board.spread(&board.nodes.all(), Deadline::after(timing::ORDER_TIMEOUT)).await;
         if let Some(reading) = board.reading(Section::Cooling) {
-            readers.name(&reading);
+            readers.name(&reading, began);
         }
         let _ = timeout(timing::BOARD_INTERVAL, board.posted.notified()).await;
         // The author is still calling the other nodes.
