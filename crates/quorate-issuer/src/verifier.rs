@@ -1,7 +1,7 @@
 //! The check of one provider's tokens, for programs that have rules of their own.
 
 use crate::{
-    keys::{KeySet, Source, Web},
+    keys::{KeyCache, KeySet, Source, Web},
     token::{self, Refusal},
 };
 use quorate_types::Millis;
@@ -22,8 +22,9 @@ impl Verifier {
         keys_file: Option<PathBuf>,
         keys_url: Option<String>,
         web: Web,
+        cache: &KeyCache,
     ) -> Result<Self, String> {
-        let keys = Arc::new(KeySet::new(&issuer, Source::new(keys_file, keys_url, web)?)?);
+        let keys = cache.share(KeySet::new(&issuer, Source::new(keys_file, keys_url, web)?)?);
         Ok(Self { issuer, keys })
     }
 
