@@ -201,6 +201,12 @@ fn rescue_reads_a_former_home() {
     passes("former-home");
 }
 
+#[test]
+#[ignore = "long"]
+fn feed_skips_no_order_after_a_recovery() {
+    passes("recovered-feed");
+}
+
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
 #[ignore = "ci"]
