@@ -48,10 +48,10 @@ pub struct KeyCache(Mutex<Vec<Arc<KeySet>>>);
 
 impl KeyCache {
     /// Returns the earlier set of the same issuer and source, or else keeps and returns this one.
-    pub(crate) fn share(&self, new: KeySet) -> Arc<KeySet> {
+    pub(crate) fn share(&self, new: Arc<KeySet>) -> Arc<KeySet> {
         // A file has just been read, so its earlier keys need not serve.
         if matches!(new.source, Source::File(_)) {
-            return Arc::new(new);
+            return new;
         }
         let mut sets = sync::lock(&self.0);
         if let Some(set) =
@@ -62,7 +62,6 @@ impl KeyCache {
         if sets.len() >= MAX_CACHED {
             sets.retain(|set| Arc::strong_count(set) > 1);
         }
-        let new = Arc::new(new);
         sets.push(Arc::clone(&new));
         new
     }

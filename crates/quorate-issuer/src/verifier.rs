@@ -22,10 +22,15 @@ impl Verifier {
         keys_file: Option<PathBuf>,
         keys_url: Option<String>,
         web: Web,
-        cache: &KeyCache,
     ) -> Result<Self, String> {
-        let keys = cache.share(KeySet::new(&issuer, Source::new(keys_file, keys_url, web)?)?);
+        let keys = Arc::new(KeySet::new(&issuer, Source::new(keys_file, keys_url, web)?)?);
         Ok(Self { issuer, keys })
+    }
+
+    /// Shares the fetched keys with earlier verifiers of the same issuer and source.
+    #[must_use]
+    pub fn with_cache(self, cache: &KeyCache) -> Self {
+        Self { keys: cache.share(self.keys), ..self }
     }
 
     /// Returns the `iss` of the provider's tokens.

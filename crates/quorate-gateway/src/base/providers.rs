@@ -100,7 +100,7 @@ impl Provider {
         }
         let keys_file = keys_file.map(|path| dir.join(path));
         let web = Web::new(dir, ca_file, None);
-        let verifier = Verifier::new(issuer, keys_file, keys_url, web, cache)?;
+        let verifier = Verifier::new(issuer, keys_file, keys_url, web)?.with_cache(cache);
         Ok(Self { verifier, audiences })
     }
 }

@@ -153,7 +153,7 @@ impl MountEntry {
             }
             (Method::Kubernetes | Method::Jwt, None, Some(issuer)) => {
                 let keys_file = keys_file.map(|path| dir.join(path));
-                Proof::Signature(Verifier::new(issuer, keys_file, keys_url, web, cache)?)
+                Proof::Signature(Verifier::new(issuer, keys_file, keys_url, web)?.with_cache(cache))
             }
             (Method::Cert, None, None) if is_mutual && !has_keys && !has_files => {
                 Proof::Certificate
