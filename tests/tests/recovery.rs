@@ -4,7 +4,6 @@
 
 mod decisions;
 mod hybrid;
-mod late;
 mod mishaps;
 mod owner;
 mod reader;

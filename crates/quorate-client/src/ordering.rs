@@ -46,7 +46,6 @@ pub use past::Past;
 
 use crate::{
     admin::{Admin, BatchProgress, Notice, RosterConsent},
-    board::Board,
     network::api::Progress,
     observe::Observation,
     operator::Operator,
@@ -63,7 +62,6 @@ pub struct Ordering<'a> {
     imported: Option<&'a OwnedKey>,
     is_just_drafted: bool,
     observed: Option<&'a Observation>,
-    board: Option<&'a Board>,
     progress: &'a (dyn Fn(&Progress) + Sync),
     batch_progress: &'a (dyn Fn(BatchProgress) + Sync),
 }
@@ -79,7 +77,6 @@ impl<'a> Ordering<'a> {
             imported: None,
             is_just_drafted: false,
             observed: None,
-            board: None,
             progress: &|_| {},
             batch_progress: &|_| {},
         }
@@ -114,13 +111,6 @@ impl<'a> Ordering<'a> {
     #[must_use]
     pub fn just_drafted(self) -> Self {
         Self { is_just_drafted: true, ..self }
-    }
-
-    /// Has the review of a rule or a backup order use sections that were just read. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn having_read(self, board: &'a Board) -> Self {
-        Self { board: Some(board), ..self }
     }
 
     /// Has reviews use an observation of the whole cluster. Not a stable interface.

@@ -20,7 +20,7 @@ pub use self::{
     remark::{Remark, RemarkKind},
     source::{Mistake, Source, Word},
     subject::Subject,
-    writer::{Toml, list, quoted},
+    writer::{Toml, list},
 };
 use crate::{
     snapshot::{RuleName, Snapshot},

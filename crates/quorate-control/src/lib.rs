@@ -21,8 +21,6 @@ pub mod plan;
 #[doc(hidden)]
 pub mod predict;
 #[doc(hidden)]
-pub mod renewal;
-#[doc(hidden)]
 pub mod rows;
 #[doc(hidden)]
 pub mod snapshot;

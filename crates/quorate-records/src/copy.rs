@@ -286,7 +286,8 @@ impl Target {
         match self {
             Self::File(mut writer) => writer.finish(needs, tagger),
             Self::Folder { folder, _lock } => {
-                folder.flush()?;
+                // One flush for all files takes a fraction of one for each.
+                rustix::fs::sync();
                 folder.write_head(head)
             }
             Self::Database { mut connection, mut page } => {

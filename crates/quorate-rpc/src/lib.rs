@@ -43,9 +43,7 @@ pub mod metrics_port;
 mod names;
 mod pipeline;
 mod pulse;
-/// Not a stable interface.
-#[doc(hidden)]
-pub mod reach;
+mod reach;
 #[doc(hidden)]
 pub mod reason;
 mod release;

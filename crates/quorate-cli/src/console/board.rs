@@ -10,9 +10,7 @@ use crate::{
 use quorate_client::{
     Error, Operator,
     admin::Finding,
-    board::{
-        Board, FreezeList, FreezeTarget, Frozen, Inbox, Papers, Pending, PendingOrders, Stage,
-    },
+    board::{FreezeList, FreezeTarget, Frozen, Inbox, Papers, Pending, PendingOrders, Stage},
 };
 use quorate_types::Hash;
 use serde_json::{Value, json};
@@ -33,7 +31,7 @@ impl Changes {
         match &*kept {
             Some((at, rows)) if at.elapsed() < CONSOLE_DOCTOR && has_all(rows) => rows.clone(),
             _ => {
-                let rows = waiting::explain(operator, papers, Board::new()).await;
+                let rows = waiting::explain(operator, papers, None).await;
                 kept.insert((Instant::now(), rows)).1.clone()
             }
         }

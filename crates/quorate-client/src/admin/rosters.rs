@@ -96,8 +96,7 @@ impl CheckedRoster {
     }
 
     /// The versions that keep exactly `t` proven shares.
-    #[must_use]
-    pub fn without_spare(&self) -> &[KeyAtRisk] {
+    pub(crate) fn without_spare(&self) -> &[KeyAtRisk] {
         &self.1
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     records::{self, tag},
 };
 use quorate_board::{
-    Notice, Posting,
+    Posting,
     lasting::{self, Lasting},
     sheet::Stored,
 };
@@ -108,12 +108,14 @@ fn add_orders(store: &dyn Store, cluster: &Cluster, remains: &mut Remains) -> Ve
             continue;
         }
         remains.add(&signed);
-        held.extend(answers::holds(store, &hash).ok().map(|holds| (hash, holds)));
+        if Acknowledged::is_wanted(&order) {
+            held.extend(answers::holds(store, &hash).ok().map(|holds| (hash, holds)));
+        }
     }
     held
 }
 
-/// Adds the postings that restrict, last or wait, and returns those that have passed their cooling-off.
+/// Adds the postings that restrict or last, and returns those that have passed their cooling-off.
 pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Hash, Holds)> {
     let marks = Counts::load(store, Duration::ZERO).map(|counts| counts.marks).unwrap_or_default();
     let mut passed = Vec::new();
@@ -123,7 +125,7 @@ pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Has
             let has_passed = marks.get(&signed.hash()) == Some(&Mark::Passed);
             passed.extend(has_passed.then(|| (signed.hash(), Holds::Whole)));
             remains.add(&Lasting { signed, has_passed });
-        } else if lasting::acts_alone(&notice) || matches!(notice, Notice::Announcement(_)) {
+        } else if lasting::acts_alone(&notice) {
             remains.add(&signed);
         }
     }

@@ -5,7 +5,6 @@
 //! nodes have acknowledged it.
 
 use super::{Survey, proof::Evidence};
-use crate::reinstated::binding;
 use quorate_types::{
     Action, Grantee, GroupName, Hash, KeyName, SetAccess, VerifiedOrder,
     authority::{
@@ -57,8 +56,7 @@ impl Survey {
         let is_earlier = |o: &&VerifiedOrder| number(o).is_some_and(|number| number < revision);
         let theirs: Vec<_> =
             self.orders_of(name).filter(|o| !o.is_mandated()).filter(is_earlier).collect();
-        let newest = theirs.iter().max_by_key(|o| number(o)).map(|o| binding(o.order()));
-        let newest = newest.as_ref();
+        let newest = theirs.iter().max_by_key(|o| number(o)).map(|o| &o.order().action);
         Some(match (action, newest) {
             // The meet has all that either disables or demands.
             (Action::SetKeyState(_), Some(newest)) => meet(action, newest) != *action,

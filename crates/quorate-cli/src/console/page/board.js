@@ -30,8 +30,7 @@ export function boardFindings(state) {
   waiting.push(...(feeds.pending.data?.findings ?? []).map((finding) => ({ ...finding, view: "pending" })));
   const open = feeds.pending.data?.total;
   const text = `${count(open, "order")} ${open === 1 ? "is" : "are"} pending`;
-  const inbox = { code: "orders_pending", severity: "notice", text, mend: "quorate order pending", view: "pending" };
-  return [...frozen, ...waiting, ...(open > 0 ? [inbox] : [])];
+  return [...frozen, ...waiting, ...(open > 0 ? [{ severity: "notice", text, mend: "quorate order pending", view: "pending" }] : [])];
 }
 
 function silence(roster, nodes = []) {
