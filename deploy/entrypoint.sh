@@ -81,6 +81,7 @@ run_pod() {
 # Has an invitation brought the home its roster? A recovery keeps `dealt` until its new home is in place.
 has_joined() {
     [ ! -e /data/recovered/dealt ] || return 1
+    [ ! -s /data/invited.roster ] || return 0
     [ -s /data/roster.json ] || { [ -s /data/cluster.bundle ] && [ ! -L /data/cluster.bundle ]; }
 }
 

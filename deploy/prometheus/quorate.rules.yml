@@ -38,7 +38,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A program of Quorate does not answer
-          description: "{{ $labels.instance }} of job {{ $labels.job }} is down, and its own alerts are silent."
+          description: "{{ $labels.instance }} of job {{ $labels.job }} is down, and its own alerts are silent. For a node that is lost: `quorate cluster replace NODE --invite`."
       - alert: QuorateKeyWithoutAccess
         expr: max(quorate_node_keys_without_access) > 0
         for: 15m
@@ -171,19 +171,19 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: An identity has two histories
-          description: "An old disk image was put back, or a node was copied. `quorate cluster status` names it; replace its identity."
+          description: "An old disk image was put back, or a node was copied. `quorate cluster status` names it, and `quorate cluster replace NODE --invite` replaces it."
       - alert: QuorateSignerFails
         expr: increase(quorate_node_signer_failures_total[1h]) > 0 or quorate_node_signer_pause_seconds > 0
         labels: { severity: critical }
         annotations:
           summary: An ECDSA signer has failed a check
-          description: "{{ $labels.instance }} accuses node {{ $labels.peer }}, and pauses signing with it. One of the two lies or has bad hardware; replace a node that several accuse."
+          description: "{{ $labels.instance }} accuses node {{ $labels.peer }}, and pauses signing with it. One of the two lies or has bad hardware; replace a node that several accuse: `quorate cluster replace NODE --invite`."
       - alert: QuorateLogFalsified
         expr: quorate_node_peer_log_alarm{kind!="withheld"} == 1
         labels: { severity: critical }
         annotations:
           summary: A node has forked or rewound its log
-          description: "`quorate audit verify` names it and has the evidence; replace the node."
+          description: "`quorate audit verify` names it and has the evidence; `quorate cluster replace NODE --invite` replaces it."
       - alert: QuorateLogNotCosigned
         expr: quorate_node_peer_log_alarm{kind="withheld"} == 1 or quorate_coordinator_outside_witness_failures > 0
         for: 10m

@@ -212,7 +212,7 @@ def test_withdrawn_canary_raises_an_alarm(page: Browser, cluster: Cluster) -> No
     page.go("evidence")
     page.wait_for("#canaries .status.good", "valid")
     cluster.client("canary", "withdraw", "1", "--yes")
-    page.wait_for("#notices", "The canary of node-1 is withdrawn")
+    page.wait_for("#notices [title=canary_not_valid]", "The canary of node-1 is withdrawn")
     page.wait_for("#canaries tr.alarm", "ada")
 
 
@@ -228,7 +228,7 @@ def test_use_below_threshold_is_red_and_named(page: Browser, cluster: Cluster) -
     finally:
         for index in (2, 3):
             cluster.nodes[index].start()
-    page.wait_for("#notices", "logged by fewer nodes than the key's threshold")
+    page.wait_for("#notices [title=use_below_threshold]", "logged by fewer nodes than the key's threshold")
     page.go("uses")
     page.wait_for("#below", "Below threshold: at 1 of the 2 needed")
     assert all("batch=lonely" in row for row in page.texts("tr.alarm"))

@@ -34,6 +34,13 @@ class Authority:
         certificate = self._sign(name, key.public_key(), address, days, age)
         return write_secret(self.path.with_stem(f"{self.name}-{name}"), pem + certificate)
 
+    def issue_nameless(self, name: str, days: int = 1) -> Path:
+        """Returns a file with a new key, and a certificate that names no host."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        certificate = self._sign(name, key.public_key(), x509.BasicConstraints(False, None), days, age=2)
+        return write_secret(self.path.with_stem(f"{self.name}-{name}"), pem + certificate)
+
     def certify(self, name: str, key: PublicKeyTypes, days: int = 1, age: int = 1) -> bytes:
         """Returns the chain of somebody else's key, for 127.0.0.1."""
         address = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])

@@ -28,6 +28,8 @@ def isolated_environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[N
         patch.setenv("AWS_EC2_METADATA_DISABLED", "true")
         patch.setenv("SOPS_DISABLE_VERSION_CHECK", "1")
         patch.setenv("CHECKPOINT_DISABLE", "1")
+        # Or each run of `vault` may leave a D-Bus daemon behind.
+        patch.setenv("DBUS_SESSION_BUS_ADDRESS", "/dev/null")
         patch.setenv("GIT_CONFIG_NOSYSTEM", "1")
         yield
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import itertools
 import os
 import shutil
@@ -75,11 +76,45 @@ class Postgres:
         login = ("-h", self.path, "-p", str(self.port), "-U", "admin", "-d", database)
         return run(self.bin / "psql", "-XAtq", "-vON_ERROR_STOP=1", *login, "-c", statements).stdout.decode()
 
+    @contextlib.contextmanager
+    def session(self, database: str, statements: str) -> Iterator[None]:
+        """Keeps a transaction open after its statements."""
+        login = ("-h", self.path, "-p", str(self.port), "-U", "admin", "-d", database)
+        command = (self.bin / "psql", "-XAtq", "-vON_ERROR_STOP=1", *login)
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as psql:
+            print(f"BEGIN; {statements}; SELECT 'done';", file=psql.stdin, flush=True)
+            assert psql.stdout and psql.stdout.readline() == "done\n"
+            yield
+
+    def configure(self, name: str, value: str) -> None:
+        """Changes a setting, also in open sessions."""
+        self.sql("postgres", f"ALTER SYSTEM SET {name} = '{value}'")
+        self.sql("postgres", "SELECT pg_reload_conf()")
+        eventually(lambda: self.sql("postgres", f"SHOW {name}").strip() == value)
+
+    @contextlib.contextmanager
+    def clone(self, is_standby: bool = False, pem: Path | None = None) -> Iterator[Postgres]:
+        """Runs a copy of the server at another port, optionally with another certificate."""
+        other = copy.copy(self)
+        other.port, other.process, other._pem = free_port(), None, pem or self._pem
+        other.data = self.path / f"data-{other.port}"
+        login = ("-h", self.path, "-p", str(self.port), "-U", "admin")
+        options = ("-D", other.data, "-cfast", "-Xfetch", "--no-sync", "--no-manifest")
+        assert self._spawn("pg_basebackup", *login, *options, *["-R"] * is_standby).wait(PATIENCE) == 0
+        if USER:
+            shutil.chown(other._pem, USER)
+        try:
+            other.start()
+            yield other
+        finally:
+            other.kill()
+            shutil.rmtree(other.data)
+
     def _initialize(self) -> None:
         options = ("-U", "admin", "--auth=trust", "--no-sync", "--no-locale", "-E", "UTF8")
         assert self._spawn("initdb", "-D", self.data, *options).wait(PATIENCE) == 0
         rules = "local all all trust\nhostssl all all 127.0.0.1/32 scram-sha-256\n"
-        (self.data / "pg_hba.conf").write_text(rules)
+        (self.data / "pg_hba.conf").write_text(rules + "local replication all trust\n")
         self.start()
         self.sql("postgres", f"SET synchronous_commit = on; CREATE ROLE quorate LOGIN PASSWORD '{PASSWORD}'")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -13,7 +14,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
 
-from harness import BIN, Cluster, run
+from harness import BIN, Cluster, eventually, run
 from postgres import PASSWORD, Postgres
 from test_authority import Authority, import_key, number, openssl, workplace
 
@@ -139,6 +140,32 @@ def test_unfinished_copy_of_records_is_refused(cluster: Cluster) -> None:
     for line in ("list", "revoke 0A --unrecorded", "crl --issuer root.pem", issue):
         with pytest.raises(RuntimeError, match="a copy to it has not ended"):
             ca(line)
+
+
+@pytest.mark.parametrize("rival", [None, "revoke 0A --unrecorded", "crl --issuer root.pem --out root.crl"])
+def test_list_that_lost_its_lock_replaces_nothing(
+    cluster: Cluster, postgres: Postgres, monkeypatch: pytest.MonkeyPatch, rival: str | None
+) -> None:
+    database = postgres.create_database()
+    monkeypatch.setenv("QUORATE_CA_RECORDS", postgres.url(database))
+    monkeypatch.setenv("QUORATE_STORE_KEY", cluster.create_key("wrap"))
+    run(BIN / "quorate-gateway", "store", "create", postgres.url(database), "--home", cluster.home)
+    ca = new_authority(cluster)
+    ca("crl --issuer root.pem --out root.crl")
+    # The command waits at this pipe once it has read the records.
+    os.mkfifo("pipe")
+    with ThreadPoolExecutor(1) as pool:
+        slow = pool.submit(attempt, ca, "crl --issuer root.pem --previous pipe --out root.crl")
+        with open(eventually(lambda: os.open("pipe", os.O_WRONLY | os.O_NONBLOCK)), "wb") as pipe:
+            ending = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'"
+            assert postgres.sql(database, ending) == "t\n"
+            if rival:
+                ca(rival)
+            published = Path("root.crl").read_bytes()
+            pipe.write(published)
+        code, message = slow.result()
+    is_kept = Path("root.crl").read_bytes() == published
+    assert (code != 0, "run this one again" in message, is_kept) == (bool(rival),) * 3, message
 
 
 def test_records_move_to_a_database_that_issuers_share(

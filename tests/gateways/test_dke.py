@@ -46,6 +46,9 @@ allow = [
     {{ issuer = "{ISSUER}", roles = ["Board.Read"], groups = ["directors"] }},
     {{ issuer = "{PARTNER}", users = ["pat@partner.example"] }},
 ]
+[keys.strict]
+key = "{KEY}"
+allow = [{{ issuer = "{ISSUER}", users = ["{ADA}"], user_claim = "upn" }}]
 [keys.closed]
 key = "{KEY}"
 cache_days = 0
@@ -159,6 +162,8 @@ def test_each_broken_rule_is_refused_and_logged(cluster: Cluster, dke: Dke) -> N
         (user(upn=None), 400, "no `upn`"),
         (user(upn="eve@contoso.example"), 403, "no rule"),
         (user(upn="\N{KELVIN SIGN}im@contoso.example"), 403, "no rule"),
+        (user(upn="eve", email=ADA, email_verified=False), 403, "no rule"),
+        (user(upn=None, email=ADA, email_verified=False), 403, "`email_verified` is false"),
         (user(upn="eve", preferred_username=ADA, name=ADA), 403, "no rule"),
         (user(upn="eve", roles=["board.read", "directors"], groups=["Board.Read"]), 403, "no rule"),
         (user(upn="eve", _claim_names={"groups": "src1"}), 403, "too many groups"),
@@ -183,6 +188,16 @@ def test_each_broken_rule_is_refused_and_logged(cluster: Cluster, dke: Dke) -> N
         assert cause != "no rule" or line["caller"].startswith("user ")
     assert len(uses(cluster)) == before, "a refused request has reached the nodes"
     assert dke.token.split(".")[2] not in dke.server.log()
+
+
+def test_rule_chooses_the_claim_that_names_its_users(dke: Dke) -> None:
+    eve = dke.entra.token(upn="eve@contoso.example", email=ADA)
+    kid, public = dke.public_key("strict")
+    assert opens(dke.decrypt(kid, protect(public)))
+    assert dke.decrypt(kid, protect(public), eve).status_code == 403
+    assert opens(dke.decrypt(dke.public_key("Board")[0], protect(public), eve))
+    warnings = [json.loads(line) for line in dke.server.log().splitlines() if "user_claim" in line]
+    assert {warning["fields"]["key"] for warning in warnings} == {"Board", "signs"}
 
 
 def test_bad_ciphertexts_have_one_error(dke: Dke) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import os
 import re
 import textwrap
 import threading
@@ -20,16 +19,15 @@ from authority import Authority
 from harness import (
     BIN,
     PATIENCE,
-    ROOT,
     Cluster,
     Launcher,
-    Server,
     eventually,
     free_port,
     program,
     run,
     write_secret,
 )
+from migration_guide import Manual
 from transit_client import ROLE, TOKEN, Transit, b64, payload, start_gateway
 
 CONTEXT = {"context": b64(b"tenant")}
@@ -131,62 +129,43 @@ def move(shared_move: Move) -> Move:
     return shared_move
 
 
-class Manual:
-    """Runs the commands of a section of the manual, each as the party that its prompt names."""
-
-    def __init__(self, launch: Launcher, heading: str, changes: dict[str, str], port: int) -> None:
-        text = (ROOT / "docs/guides/migration.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-        for old, new in {"--client gateway": "--client client", **changes}.items():
-            assert old in text
-            text = text.replace(old, new)
-        self.launch, self.text, self.port = launch, text, port
-        self.gateway: Server | None = None
-
-    def follow(self, bao: Transit | None = None) -> list[str]:
-        folder, cluster, outputs = self.launch.path, self.launch.cluster, []
-        for party, command in re.findall(r"^ +(\w+)\$ (.*)$", self.text, re.MULTILINE):
-            home = cluster.path / "operator-1" if party == "alice" else cluster.home
-            env = {"PATH": f"{BIN}:{os.environ['PATH']}", "QUORATE_HOME": str(home)}
-            if bao and party == "vault":
-                env |= bao.env
-            elif party in ("billing", "mover"):
-                tokens = dict(line.split() for line in (folder / "tokens").read_text().splitlines())
-                env |= {"VAULT_ADDR": f"http://127.0.0.1:{self.port}", "VAULT_TOKEN": tokens[party]}
-            if command.endswith("&"):
-                script = f"cd {folder} && exec {command[:-1]} --timeout-ms=30000"
-                self.gateway = self.launch.server("bash", "-c", script, endpoint=self.port, env=env)
-            else:
-                outputs.append(run("bash", "-eo", "pipefail", "-c", command, env=env, cwd=folder).stdout)
-        return [output.decode() for output in outputs]
-
-
-def test_manual_moves_from_openbao(
-    cluster: Cluster, launch: Launcher, bao: Transit, authority: Authority, secure_port: int
+def test_old_token_follows_its_file(
+    launch: Launcher, move: Move, authority: Authority, secure_port: int
 ) -> None:
-    key, port, secret = "from-vault", free_port(), b64(b"salaries")
-    (launch.path / "old.enc").write_text(bao.write(f"encrypt/{key}", plaintext=secret)["ciphertext"])
-    old_server = f"https://127.0.0.1:{secure_port} --old-ca-file {authority.path}"
-    changes = {"invoices": key, ":8210": f":{port}", ":9210": f":{free_port()}"}
-    manual = Manual(
-        launch, "From Vault or OpenBao", changes | {"https://vault.example.org:8200": old_server}, port
-    )
-    *_, plaintext, _, metrics, uses = manual.follow(bao)
-    assert plaintext == secret and f'{{key="{key}"}} 2\n' in metrics
-    assert "transit.old-key" in uses and "billing" in uses and "mover" in uses
-    new = payload((launch.path / "new.enc").read_text())
-    cluster.grant(key)
-    assert cluster.client("decrypt", "--context=protocol=transit", stdin=new) == b"salaries"
-
-    # The token is read from its file, and its end is an outage.
-    assert manual.gateway
-    gateway, old_token = Transit(manual.gateway), (launch.path / "old-token").read_text()
-    body, token = {"ciphertext": (launch.path / "old.enc").read_text()}, (launch.path / "tokens").read_text()
-    bao.write("/auth/token/revoke", token=old_token)
-    response = gateway.request("PUT", f"decrypt/{key}", body, token.split()[1])
+    token = move.bao.request("PUT", "/auth/token/create", {}).json()["auth"]["client_token"]
+    file, secret = write_secret(launch.path / "old-token", token), b64(b"salaries")
+    server = (f"--old-server=https://127.0.0.1:{secure_port}", f"--old-ca-file={authority.path}")
+    gateway = start_gateway(launch, *server, "--old-key=moved-wrap=transit/plain", f"--old-token-file={file}")
+    body = {"ciphertext": move.old(plaintext=secret)}
+    assert gateway.write("decrypt/moved-wrap", **body) == {"plaintext": secret}
+    move.bao.write("/auth/token/revoke", token=token)
+    response = gateway.request("PUT", "decrypt/moved-wrap", body)
     assert response.status_code == 503 and "--old-token-file" in response.text
-    write_secret(launch.path / "old-token", f"{TOKEN}\n")
-    eventually(lambda: gateway.request("PUT", f"decrypt/{key}", body, token.split()[1]).ok)
-    assert old_token not in manual.gateway.log() and secret not in manual.gateway.log()
+    write_secret(file, f"{TOKEN}\n")
+    eventually(lambda: gateway.request("PUT", "decrypt/moved-wrap", body).ok)
+    assert token not in gateway.server.log() and secret not in gateway.server.log()
+
+
+@pytest.mark.parametrize("tells_version", [True, False])
+def test_overlapping_versions_are_announced(
+    cluster: Cluster, launch: Launcher, move: Move, tells_version: bool
+) -> None:
+    key = cluster.create_key("wrap")
+    cluster.rotate(key)
+    move.bao.write(f"keys/{key}")
+    move.bao.write(f"keys/{key}/rotate")
+    # The relay serves only decryptions.
+    flags = (f"--old-server={move.bao.url if tells_version else move.relay.url}", f"--old-key={key}")
+    gateway = start_gateway(launch, *flags, "--old-token-file", write_secret(launch.path / "old", TOKEN))
+    line = "versions overlap" if tells_version else "cannot tell whether the key's version"
+    eventually(lambda: line in gateway.server.log())
+    old, warning = move.old(key), "has version 2, which is not above version 2"
+    assert (warning in gateway.request("GET", f"keys/{key}").text) == tells_version
+    assert warning in gateway.request("PUT", f"decrypt/{key}", {"ciphertext": old}).text
+    # A made-up version teaches nothing.
+    assert not gateway.request("PUT", f"decrypt/{key}", {"ciphertext": old.replace(":v2:", ":v9:")}).ok
+    cluster.rotate(key)
+    eventually(lambda: gateway.request("GET", f"keys/{key}").json()["warnings"] is None)
 
 
 def test_manual_moves_from_aws(launch: Launcher, monkeypatch: pytest.MonkeyPatch) -> None:

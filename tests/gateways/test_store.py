@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -254,6 +255,28 @@ def test_lost_folder_is_told_and_moves_to_a_database(
     assert "was altered" in copy(cluster, other, url)
     assert "copied 5 records" in copy(cluster, folder, url)
     Replica(launch, authority, url).assert_serves(*written)
+
+
+def test_kmip_notices_the_loss_of_its_lock(launch: Launcher) -> None:
+    folder, authority = launch.path / "store", Authority(launch.path)
+    first = Replica(launch, authority, folder, "--create-store")
+    with first.kmip() as client:
+        identifier = client.create(CryptographicAlgorithm.AES, 256)
+    assert first.server.process
+    first.server.process.send_signal(signal.SIGSTOP)
+    os.waitpid(first.server.process.pid, os.WUNTRACED)
+    (folder / "lock").unlink()
+    second = Replica(launch, authority, folder)
+    first.server.process.send_signal(signal.SIGCONT)
+    with first.kmip() as one, second.kmip() as other:
+        other.destroy(identifier)
+        with pytest.raises(KmipOperationFailure, match="does another gateway use it"):
+            one.activate(identifier)
+    second.server.stop()
+    with first.kmip() as client:
+        client.create(CryptographicAlgorithm.AES, 256)
+        with pytest.raises(KmipOperationFailure, match="destroyed"):
+            client.get(identifier)
 
 
 def test_empty_folder_of_secrets_is_a_loss(launch: Launcher) -> None:

@@ -118,7 +118,8 @@ def test_secrets_are_bound_to_path_and_key(cluster: Cluster, launch: Launcher) -
     encrypt = ("encrypt", "--key", cluster.create_key(), "--context=quorate.kv=team/db")
     file.write_bytes(cluster.client(*encrypt, stdin=stored))
     assert "not encrypted with --kv-key" in transit.request("GET", "/kv/team/db").text
-    assert transit.request("PUT", "/kv/team+db", {"a": "b"}).status_code == 400
+    assert transit.request("PUT", "/kv/team%0Adb", {"a": "b"}).status_code == 400
+    assert transit.request("GET", "/kv/team+db").status_code == 404
     assert transit.request("PUT", "/kv/large", {"a": "b" * 65536}).status_code == 413
 
 

@@ -6,12 +6,13 @@ import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from urllib.parse import quote
 
 import pytest
 import requests
 
 from harness import PATIENCE, Cluster, Launcher, eventually, free_port, program, run
-from transit_client import ROLE, TOKEN, Transit, start_gateway
+from transit_client import ROLE, TOKEN, Transit, enable_versions, start_gateway
 
 DATA, METADATA = "/team/secret/data/app/config", "/team/secret/metadata/app/config"
 STEPS: list[tuple[str, str, Any]] = [
@@ -132,3 +133,56 @@ def test_deletion_holds_beside_writes(transit: Transit) -> None:
             calls = [write, write, ("DELETE", f"/raced/metadata/{name}", None)]
             assert all(pool.map(lambda call: transit.request(*call).ok, calls))
         assert "leaked" not in transit.request("GET", f"/raced/data/{name}?version=1").text
+
+
+def test_values_return_as_written(transit: Transit) -> None:
+    numbers = "[123456789012345678901234567890,0.1000000000000000055511,1.10,1E3,-0,[],{},null]"
+    secret = f'{{"n":{numbers},"s":"\\"],:1.0\\\\"}}'
+    transit.write("/sys/mounts/exact1", type="kv")
+    enable_versions(transit, "exact2")
+    assert transit.request("GET", "/sys/mounts/exact1").json()["options"] is None
+    assert transit.request("PUT", "/exact1/a", secret).ok
+    assert transit.request("PUT", "/exact2/data/a", f'{{ "d\\u0061ta" :\r\n{secret} }}').ok
+    assert secret in transit.request("GET", "/exact1/a").text
+    assert transit.request("PATCH", "/exact2/data/a", '{"data": {"t": 2.50 }}').ok
+    assert secret[:-1] + ',"t":2.50}' in transit.request("GET", "/exact2/data/a").text
+
+
+def test_paths_stay_apart_and_page(transit: Transit) -> None:
+    transit.write("/sys/mounts/paths", type="kv")
+    names = sorted(["a+b", "a b", "a%2Bb", "a%2Fb", "a=b", "grün?#;\\", "鍵" * 66])
+    for name in names:
+        transit.write(f"/paths/{quote(name)}", name=name)
+    for before, name in zip(["", *names], names, strict=False):
+        assert transit.request("GET", f"/paths/{quote(name)}").json()["data"] == {"name": name}
+        assert transit.request("LIST", f"/paths?limit=1&after={quote(before)}").json()["data"]["keys"] == [
+            name
+        ]
+    for path in ("%FF", "%00", "=" * 67):
+        assert transit.request("PUT", f"/paths/{path}", {"a": "b"}).status_code == 400
+
+
+def test_kv_warns_until_it_has_version_2(launch: Launcher, key: str) -> None:
+    store = ("--store", launch.path / "store", "--create-store", "--kv-key", key)
+    transit, replica = start_gateway(launch, *store), start_gateway(launch, *store)
+    first = {"data": {"a": "b"}, "options": {"cas": 0}}
+    for call in (
+        ("PUT", "/kv/data/a", first),
+        ("GET", "/kv/data/a"),
+        ("DELETE", "/kv/metadata/a"),
+        ("PUT", "/kv/destroy/a", {"versions": [1]}),
+        ("DELETE", "/kv/destroy/a"),
+        ("DELETE", "/kv/data/a"),
+    ):
+        assert "shape of key/value version 2" in transit.request(*call).json()["warnings"][0]
+    eventually(lambda: "shape of key/value version 2" in transit.server.log())
+    assert transit.request("PUT", "/kv/data/a=b", {"data": "plain"}).status_code == 204
+    assert "move its secrets" in transit.request("PUT", "/sys/mounts/kv", {"type": "kv-v2"}).text
+    assert transit.request("DELETE", "/kv/data/a=b").status_code == 204
+    for route in ("kv", "kv/tune"):
+        transit.write(f"/sys/mounts/{route}", type="kv", options={"version": "2"})
+        assert replica.request("GET", "/sys/mounts").json()["kv/"]["options"] == {"version": "2"}
+        assert [replica.request("PUT", "/kv/data/a", first).status_code for _ in range(2)] == [200, 400]
+        assert replica.request("DELETE", "/kv/metadata/a").status_code == 204
+        assert transit.request("GET", "/kv/data/a").status_code == 404
+        assert transit.request("DELETE", "/sys/mounts/kv").ok

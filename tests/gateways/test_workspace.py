@@ -145,6 +145,8 @@ def test_each_rule_about_the_two_tokens_holds(door: KeyService, wrapped: str) ->
         ({"user": {"google_email": "eve@example.com"}}, 403, "for another user"),
         ({"user": {"google_email": [USER]}}, 401, "needs `google_email`"),
         ({"user": {"email": "a" * 321}}, 413, "email has at most 320"),
+        ({"user": {"email_verified": False}}, 403, "`email_verified` is false"),
+        ({"user": {"email_verified": "false", "google_email": USER}}, 403, "`email_verified` is false"),
         (partner(email=USER), 403, "`domains`"),
         (partner(email="bo@partner.test", email_verified=False), 403, "claim email_verified"),
         ({"google": {"email_type": "google-visitor"}}, 403, "is a guest"),

@@ -9,7 +9,7 @@ from typing import Any
 
 import requests
 
-from harness import PATIENCE, Argument, Launcher, Server, free_port, write_secret
+from harness import PATIENCE, Argument, Launcher, Server, eventually, free_port, program, write_secret
 
 TOKEN = "token-for-tests-only"
 ROLE = {"role_id": "role-for-tests", "secret_id": "secret-for-tests-only"}
@@ -52,6 +52,34 @@ def start_gateway(launch: Launcher, *options: Argument) -> Transit:
     files = (f"--token-file={tokens}", f"--approle-file={roles}")
     listen = (f"--listen=127.0.0.1:{port}", "--refresh-ms=500")
     return Transit(launch.gateway("transit", *listen, *files, *options, endpoint=port))
+
+
+def start_vault(launch: Launcher, name: str, **settings: Any) -> Transit:
+    """Starts a real Vault, which keeps its storage in the folder `name`."""
+    port, config = free_port(), launch.path / f"{name}.json"
+    settings |= {
+        "listener": [{"tcp": {"address": f"127.0.0.1:{port}", "tls_disable": True}}],
+        "storage": {"file": {"path": str(launch.path / name)}},
+        "disable_mlock": True,
+        "disable_clustering": True,
+    }
+    config.write_text(json.dumps(settings))
+    return Transit(launch.server(program("vault"), "server", f"-config={config}", endpoint=port))
+
+
+def initialize_vault(vault: Transit) -> str:
+    """Makes `TOKEN` a root token, enables Transit, and returns the unseal key."""
+    secrets = vault.request("PUT", "/sys/init", {"secret_shares": 1, "secret_threshold": 1}).json()
+    assert vault.request("PUT", "/sys/unseal", {"key": secrets["keys"][0]}).ok
+    eventually(lambda: vault.request("PUT", "/auth/token/create", {"id": TOKEN}, secrets["root_token"]).ok)
+    vault.write("/sys/mounts/transit", type="transit")
+    return str(secrets["keys"][0])
+
+
+def enable_versions(server: Transit, mount: str) -> None:
+    """Enables a key/value mount of version 2, which Vault prepares in the background."""
+    server.write(f"/sys/mounts/{mount}", type="kv", options={"version": "2"})
+    eventually(lambda: server.request("GET", f"/{mount}/config").ok)
 
 
 def login_flags(launch: Launcher, logins: str) -> tuple[Argument, ...]:

@@ -2,7 +2,7 @@
 
 use crate::{
     model::{Model, Subject},
-    step::{Decision, Kind, Scheme, Step},
+    step::{Decision, Kind, Phase, Scheme, Source, Step},
 };
 use std::{collections::BTreeMap, fmt};
 
@@ -75,7 +75,7 @@ impl Coverage {
             Step::Stop(_) => self.meet("absence"),
             Step::RestartCoordinator | Step::Start(_) => self.meet("restart"),
             Step::Wait | Step::Month => {
-                for waiting in &before.waiting {
+                for waiting in before.waiting.iter().filter(|waiting| !before.is_staged(waiting)) {
                     self.add(waiting.decision, "waited");
                     // A roster does not meet itself.
                     let own = self.standing.remove_entry(&Subject::Roster);
@@ -86,8 +86,8 @@ impl Coverage {
                     self.meet("month");
                 }
             }
-            Step::Rescue(_) => self.meet("rescue"),
-            Step::Restore(_) => self.meet("restore"),
+            Step::Restore(_) | Step::Recovery(Phase::Plan(Source::Backup)) => self.meet("restore"),
+            Step::Rescue(_) | Step::Recovery(Phase::Plan(_)) => self.meet("rescue"),
             _ => {}
         }
     }

@@ -26,6 +26,8 @@ pub(crate) enum Check {
     Feed,
     /// The reports agree with the model.
     Status,
+    /// A key keeps its terms when it follows a roster, and a recovery loses only what the model does.
+    Terms,
     /// Signers are shown the changes that then happen.
     Shown,
     /// A new key that cannot be created holds up nothing else in its plan.

@@ -5,6 +5,7 @@
 
 mod candidates;
 mod edits;
+mod procedures;
 
 use crate::{
     model::{HISTORY, Model},
@@ -29,6 +30,8 @@ pub(crate) struct Generator {
     has_halts: bool,
     /// Operators keep a file of the cluster, and give single commands beside it.
     has_plans: bool,
+    /// Renewals and recoveries also come in stages, and a restore can cross rosters.
+    has_stages: bool,
     /// These are seldom made again, so that their vetoes grow old.
     vetoed: Vec<Decision>,
     /// Steps that belong to the last one.
@@ -76,6 +79,8 @@ impl Theme {
 }
 
 const THEMES: usize = Theme::Rescues as usize + 1;
+/// The first seed with stages. The lower ones, among them those of CI, take each procedure as one step.
+pub(crate) const FIRST_STAGED: u64 = 1000;
 const FAVOURED: u32 = 12;
 
 impl Generator {
@@ -92,6 +97,7 @@ impl Generator {
             themes,
             has_halts: seed % 4 == 3,
             has_plans: seed % 5 >= 2,
+            has_stages: seed >= FIRST_STAGED,
             vetoed: Vec::new(),
             queued: VecDeque::new(),
             left: steps,
@@ -103,7 +109,11 @@ impl Generator {
         if self.left == 0 {
             return None;
         }
-        if self.queued.is_empty() && self.has_plans && self.rng.random_bool(0.25) {
+        if self.queued.is_empty() && self.has_stages {
+            self.queued = self.work_on_procedure(model).into_iter().collect();
+        }
+        let has_file = self.has_plans && model.recovery.is_none();
+        if self.queued.is_empty() && has_file && self.rng.random_bool(0.25) {
             self.queued = self.work_on_file(model).into();
         }
         let step = self.queued.pop_front().unwrap_or_else(|| self.draw(model));
@@ -229,6 +239,7 @@ impl Generator {
         let theme = |theme: Theme| self.themes[theme as usize];
         let waiting = model.waiting.len() as u32;
         let confirms = [Confirm::AtOnce, Confirm::AtOnce, Confirm::AfterEnablingKeys];
+        let restores = confirms.into_iter().filter(|_| self.has_stages || !model.has_old_copy());
         vec![
             (40 * theme(Theme::Absences), model.nodes.iter().map(Step::Stop).collect()),
             (50 * FAVOURED, model.nodes.iter().map(Step::Start).collect()),
@@ -240,7 +251,7 @@ impl Generator {
             (FAVOURED * (2 + 70 * waiting), vec![Step::Wait]),
             (22 * FAVOURED, vec![Step::Month]),
             (60 * FAVOURED, vec![Step::Fetch]),
-            (90 * FAVOURED, confirms.map(Step::Restore).into()),
+            (90 * FAVOURED, restores.map(Step::Restore).collect()),
             (18 * theme(Theme::Rescues), confirms.map(Step::Rescue).into()),
             ((if model.danger().is_some() { 70 } else { 30 }) * FAVOURED, vec![Step::Doctor]),
             (u32::from(self.has_plans) * 15 * FAVOURED, vec![Step::Check]),
@@ -322,12 +333,14 @@ pub(crate) fn parse(line: &str, model: &Model) -> Option<Step> {
     online.away = Nodes::default();
     let decisions =
         kinds.flat_map(|kind| [decisions(*kind, model), decisions(*kind, &online)].concat());
-    let events = Generator::new(0, 0).events(model).into_iter().flat_map(|(_, steps)| steps);
+    let events =
+        Generator::new(FIRST_STAGED, 0).events(model).into_iter().flat_map(|(_, steps)| steps);
     let ways =
         |decision| WAYS.map(|(way, _)| way(decision)).into_iter().chain([Step::Edit(decision)]);
     let mut steps = decisions
         .flat_map(ways)
         .chain(events)
+        .chain(procedures::all(model))
         .chain([Step::Rewrite, Step::ExportFile, Step::MakeAuthoritative])
         .chain(Setting::all().into_iter().map(Step::Omit))
         .chain((1..=HISTORY).map(Step::Revert))

@@ -4,12 +4,15 @@ mod access;
 mod checks;
 mod cluster_file;
 mod commands;
+mod confirmation;
 mod doctor;
 mod health;
+mod machines;
 mod mistakes;
 mod orders;
 mod plans;
 mod recovery;
+mod renewal;
 mod reports;
 mod shown;
 mod stores;
@@ -20,7 +23,7 @@ use crate::{
     coverage::Coverage,
     failure::{Check, Failure, Result},
     model::{MONTH, Model, WAIT},
-    step::{Course, Decision, Step, User},
+    step::{Course, Decision, Source, Step, User},
     world::{
         World, is_earlier_release,
         users::{Application, Data},
@@ -54,6 +57,9 @@ pub(crate) struct Life {
     /// Numbers the folders of custodians' seeds.
     generation: usize,
     copied_generation: usize,
+    notes: renewal::Notes,
+    /// The papers of each recovery so far.
+    recoveries: Vec<recovery::Papers>,
     /// `Eve` is or was the reader.
     has_had_reader: bool,
     runtime: Runtime,
@@ -78,6 +84,8 @@ impl Life {
             expected: Vec::new(),
             generation: 0,
             copied_generation: 0,
+            notes: renewal::Notes::default(),
+            recoveries: Vec::new(),
             has_had_reader: false,
         };
         life.model.is_earlier_release = is_earlier_release();
@@ -104,6 +112,10 @@ impl Life {
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         self.act(step)?;
+        self.follow_scheduled_moves()?;
+        if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {
+            self.call_off_replacement(node)?;
+        }
         if !step.is_edit() {
             self.check_after(step, &before)?;
         }
@@ -136,13 +148,7 @@ impl Life {
             Step::Overreach(decision) => self.overreach(decision),
             Step::Alone(decision) => self.submit_alone(decision),
             Step::MistypeBackups => self.mistype_backups(),
-            Step::Erase(node) => {
-                self.model.foresee(step);
-                self.world
-                    .run(&format!("quorate-node erase-former --home node-{node}"))
-                    .ok()
-                    .map(drop)
-            }
+            Step::Erase(node) => self.erase(node),
             Step::Unsubmitted(decision) => {
                 self.sign_files(decision)?;
                 self.model.leave_unsubmitted(decision);
@@ -155,21 +161,24 @@ impl Life {
                 self.model.foresee(step);
                 Ok(())
             }
-            Step::Start(node) => {
-                self.world.start_server(&format!("node-{node}"));
-                self.model.foresee(step);
-                self.wait_for_nodes()
-            }
+            Step::Start(node) => self.start(node),
             Step::RestartCoordinator => {
-                self.world.stop_server("coordinator");
-                self.world.start_server("coordinator");
+                self.world.restart_server("coordinator");
                 self.wait_for_nodes()
             }
             Step::Wait => self.wait(),
             Step::Month => self.month(),
             Step::Fetch => self.fetch(),
-            Step::Rescue(confirm) => self.rescue(confirm),
-            Step::Restore(confirm) => self.restore(confirm),
+            Step::Rescue(confirm) => self.recover(Source::Disks(self.model.running()), confirm),
+            Step::Restore(confirm) => self.recover(Source::Backup, confirm),
+            Step::Renewal(stage) => self.take_stage(stage, None),
+            Step::Recovery(phase) => self.take_phase(phase),
+            Step::Kill(victim) => match self.model.interruptible() {
+                Some(Step::Renewal(stage)) => self.take_stage(stage, Some(victim)),
+                _ => self.run_recovery(Some(victim)),
+            },
+            Step::Admin(node, duty) => self.administer(node, duty),
+            Step::Stall(name) => self.stall(name),
         }
     }
 
@@ -207,7 +216,7 @@ impl Life {
             self.expect_in_effect(waiting.decision);
             self.follow_roster(waiting.decision, &home)?;
         }
-        self.waiting.clear();
+        self.waiting.retain(|(decision, _)| self.model.awaits(*decision));
         Ok(())
     }
 
@@ -218,6 +227,7 @@ impl Life {
         let epochs = self.model.has_refresh_rule.then(|| self.epochs()).transpose()?;
         self.pass(MONTH)?;
         self.model.pass(MONTH);
+        self.dismiss_dropped()?;
         if let Some(before) = epochs {
             self.eventually(|life| life.check_refreshed(&before))?;
         }

@@ -165,6 +165,48 @@ fn reader_is_warned_like_an_operator() {
     passes("reader-doctor");
 }
 
+#[test]
+#[ignore = "long"]
+fn guards_run_again_after_the_wait() {
+    passes("guarded-renewal");
+}
+
+#[test]
+#[ignore = "ci"]
+fn terms_follow_the_replacement_of_a_node() {
+    passes("travelling-terms");
+}
+
+#[test]
+#[ignore = "long"]
+fn stuck_renewal_has_a_way_forward() {
+    passes("stuck-renewal");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_disk_brings_a_lost_key_back() {
+    passes("late-disk");
+}
+
+#[test]
+#[ignore = "long"]
+fn backup_of_an_earlier_roster_is_restored() {
+    passes("earlier-roster");
+}
+
+#[test]
+#[ignore = "long"]
+fn rescue_reads_a_former_home() {
+    passes("former-home");
+}
+
+#[test]
+#[ignore = "long"]
+fn feed_skips_no_order_after_a_recovery() {
+    passes("recovered-feed");
+}
+
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
 #[ignore = "ci"]

@@ -7,9 +7,14 @@ mod file;
 mod mistakes;
 mod plans;
 mod possible;
+mod recovery;
+mod renewal;
+mod shares;
 
 pub(crate) use file::{File, HISTORY, Terms};
 pub(crate) use plans::{Forecast, STAGES};
+pub(crate) use recovery::Recovery;
+pub(crate) use renewal::{CANARY, Obstacle, Renewal, Risk};
 
 use crate::step::{
     Committee, Decision, Grantee, Name, Node, Nodes, Party, Scheme, Scope, Target, User,
@@ -38,6 +43,8 @@ pub(crate) struct Model {
     pub(crate) away: Nodes,
     /// The indices that were ever in the roster.
     indices: Nodes,
+    /// The number of rosters that operators have submitted.
+    rosters: usize,
     pub(crate) operators: [Operator; 3],
     pub(crate) keys: BTreeMap<Name, Key>,
     /// The number of key versions that were ever created.
@@ -51,6 +58,16 @@ pub(crate) struct Model {
     pub(crate) freezes: BTreeMap<Target, Option<LoneFreeze>>,
     /// The nodes that have kept their identity since the last halt of dealings to them.
     suspects: Nodes,
+    /// The nodes that have made no next identity since that halt.
+    copied: Nodes,
+    /// The end of each node's canary. A withdrawal ends it immediately.
+    canaries: BTreeMap<Node, Hours>,
+    pub(crate) renewal: Option<Renewal>,
+    pub(crate) recovery: Option<Recovery>,
+    /// The names of the keys that a recovery has lost.
+    pub(crate) lost: BTreeSet<Name>,
+    /// The cluster before the last recovery, if that has lacked disks for a key.
+    before_loss: Option<Rc<Model>>,
     pub(crate) cooling: BTreeSet<Option<Name>>,
     requires_hybrid: bool,
     /// The owner's rule is in force.
@@ -73,7 +90,7 @@ pub(crate) struct Model {
     has_had_mandate: bool,
     /// The signers of the backup order in force.
     pub(crate) backups: Option<[Operator; 2]>,
-    /// The cluster at the last copy of its backup.
+    /// The cluster at the last copy of its backup. Nodes that have left since count as away.
     copy: Option<Box<Model>>,
     pub(crate) waiting: Vec<Waiting>,
     /// The subjects with a signed withdrawal that the nodes never got. A recovery may obey it.
@@ -95,7 +112,11 @@ pub(crate) struct Key {
     pub(crate) rotation: Option<Rotation>,
     /// It had a schedule before a recovery, which a renewal may take along.
     has_former_schedule: bool,
-    has_refreshes: bool,
+    pub(crate) has_refreshes: bool,
+    /// The node whose administrator has frozen it, if any.
+    pub(crate) frozen_at: Nodes,
+    /// Operators have submitted the moves that take it to the newest roster.
+    is_move_ordered: bool,
     /// Operators have given orders about it, which outrank the holder's.
     is_overruled: bool,
     /// A recovery leaves out the numbers of versions that may have been lost.
@@ -108,6 +129,10 @@ pub(crate) struct Version {
     pub(crate) birth: usize,
     pub(crate) number: u32,
     pub(crate) committee: Committee,
+    /// The committee of a newer order, whose ceremony has failed.
+    pub(crate) ordered: Option<Committee>,
+    /// The number of absent members that its newest order allows.
+    pub(crate) absences: usize,
     former: Vec<Committee>,
     /// Other committees that a restore may give it: one that is newer than the backup, or that of the
     /// backup if its threshold is higher.
@@ -120,7 +145,9 @@ pub(crate) struct Version {
     /// of those who have left, so these may keep an outdated one.
     pub(crate) stragglers: Nodes,
     /// The members that were replaced since that epoch.
-    replaced: Nodes,
+    pub(crate) replaced: Nodes,
+    /// Those of them that were renewed, and keep their share beside the former identity.
+    in_former_homes: Nodes,
     pub(crate) deletion: Option<Hours>,
 }
 
@@ -129,6 +156,8 @@ pub(crate) struct Version {
 pub(crate) struct Rotation {
     /// A later decision may keep it from running.
     is_disturbed: bool,
+    /// It names an identity that has left.
+    is_stranded: bool,
     /// It is yearly. Any other schedule has one version, which is due within a month.
     pub(crate) is_yearly: bool,
     since: Hours,
@@ -155,6 +184,8 @@ pub(crate) struct Waiting {
     since: Hours,
     /// Another decision about its subject was made meanwhile. It takes effect, or is a finding.
     pub(crate) is_contested: bool,
+    /// It is a mandate, and names an identity that has left meanwhile.
+    is_stranded: bool,
 }
 
 /// What a decision changes.
@@ -262,7 +293,26 @@ impl Model {
 
     /// Returns whether every node runs, and has its shares.
     pub(crate) fn is_whole(&self) -> bool {
-        self.away.count() == 0 && self.living().all(|(.., v)| v.holders == v.committee.nodes)
+        self.away.count() == 0
+            && self.living().all(|(name, _, v)| self.serving(name, v) == v.committee.nodes)
+    }
+
+    /// Returns the members that are known to answer for a version.
+    pub(crate) fn serving(&self, name: Name, version: &Version) -> Nodes {
+        version.holders.minus(self.away).minus(self.keys[&name].frozen_at)
+    }
+
+    /// Returns the keys with a version that this node has held, and that has left it or is destroyed.
+    pub(crate) fn keys_gone_from(&self, node: Node) -> impl Iterator<Item = Name> {
+        let is_gone = move |v: &Version| {
+            v.replaced.has(node)
+                || !v.committee.nodes.has(node) && v.former.iter().any(|c| c.nodes.has(node))
+        };
+        self.keys.iter().filter(move |(_, key)| key.versions.iter().any(is_gone)).map(|(n, _)| *n)
+    }
+
+    pub(crate) fn has_copy(&self) -> bool {
+        self.copy.is_some()
     }
 
     /// Returns a member that has missed a creation, unless replaced nodes need their repair first.
@@ -308,7 +358,23 @@ impl Model {
     }
 }
 
+impl Rotation {
+    fn new(committee: Committee, since: Hours, is_yearly: bool) -> Self {
+        Self { is_disturbed: false, is_stranded: false, is_yearly, since, committee }
+    }
+}
+
 impl Version {
+    /// Returns the committee of its newest order, finished or not.
+    fn terms(&self) -> Committee {
+        self.ordered.unwrap_or(self.committee)
+    }
+
+    /// Returns the number of orders that have given it new shares.
+    pub(crate) fn moves(&self) -> usize {
+        self.former.len()
+    }
+
     fn is_damaged(&self, node_to_repair: Option<Node>) -> bool {
         let lacking = self.committee.nodes.minus(self.holders);
         self.replaced.count() > 0 || node_to_repair.is_some_and(|node| lacking.has(node))

@@ -1,10 +1,10 @@
 //! Measures, without a cluster, how often lives reach the situations in which commands tend to err.
 
 use crate::{
-    generator::{foresee, themes},
-    model::Model,
+    generator::{FIRST_STAGED, foresee, themes},
+    model::{Model, Obstacle, Risk},
     run::setting,
-    step::{Course, Decision::*, Step},
+    step::{Course, Decision::*, Phase, Source, Stage, Step},
     world::is_earlier_release,
 };
 use std::collections::BTreeMap;
@@ -12,8 +12,18 @@ use std::collections::BTreeMap;
 #[test]
 #[ignore = "ci"]
 fn lives_reach_each_delicate_situation() {
+    reach(0, situations);
+}
+
+#[test]
+#[ignore = "ci"]
+fn trouble_comes_between_the_stages() {
+    reach(FIRST_STAGED, staged_situations);
+}
+
+fn reach<const N: usize>(first: u64, situations: fn(Step, &Model) -> [(&'static str, bool); N]) {
     let mut missing = Vec::from(situations(Step::Wait, &Model::new()).map(|(name, _)| name));
-    for (step, before) in (0..200).flat_map(|seed| foresee(Model::new(), seed, 60)) {
+    for (step, before) in (first..first + 200).flat_map(|seed| foresee(Model::new(), seed, 60)) {
         let found = situations(step, &before);
         missing.retain(|name| !found.contains(&(name, true)));
         if missing.is_empty() {
@@ -32,7 +42,8 @@ fn list() {
     for seed in first..first + setting("QUORATE_SIM_SEEDS", 1) {
         let mut reached = BTreeMap::new();
         for (number, (step, before)) in (1..).zip(foresee(model.clone(), seed, steps)) {
-            for (name, _) in situations(step, &before).into_iter().filter(|(_, holds)| *holds) {
+            let all = situations(step, &before).into_iter().chain(staged_situations(step, &before));
+            for (name, _) in all.filter(|(_, holds)| *holds) {
                 reached.entry(name).or_insert(number);
             }
         }
@@ -60,5 +71,43 @@ fn situations(step: Step, before: &Model) -> [(&'static str, bool); 10] {
         ("reader after a renewal", is_doctor && model.has_reader && model.unerased.count() > 0),
         ("backup of no key", is_doctor && model.is_backup_mistyped && !model.keys.is_empty()),
         ("retired key", is_doctor && is_retired),
+    ]
+}
+
+fn staged_situations(step: Step, before: &Model) -> [(&'static str, bool); 16] {
+    let mut after = before.clone();
+    after.foresee(step);
+    let stage = match step {
+        Step::Renewal(stage @ (Stage::Approve | Stage::Resume | Stage::Continue)) => Some(stage),
+        _ => None,
+    };
+    let obstacle = stage.and_then(|stage| before.obstacle(stage));
+    let switches = stage.is_some() && before.renewal.is_some() && after.renewal.is_none();
+    let plan = after.recovery.as_ref().filter(|_| matches!(step, Step::Recovery(Phase::Plan(_))));
+    let is_late = plan.is_some_and(|plan| matches!(plan.source, Source::LateDisks(_)));
+    let (is_kill, is_recovering) = (matches!(step, Step::Kill(_)), before.recovery.is_some());
+    [
+        ("canary ends meanwhile", obstacle == Some(Obstacle::Canary)),
+        ("next identity is copied", obstacle == Some(Obstacle::CopiedIdentity)),
+        ("member is halted meanwhile", obstacle == Some(Obstacle::HaltedMember)),
+        ("member freezes meanwhile", obstacle == Some(Obstacle::FrozenMember)),
+        ("spare fails meanwhile", stage.is_some_and(|s| before.spare_risk(s) == Risk::Certain)),
+        (
+            "ordered threshold travels",
+            stage.is_some() && before.has_stalled_key() && !after.has_stalled_key(),
+        ),
+        ("allowed absence travels", switches && after.living().any(|(.., v)| v.absences > 0)),
+        ("dead node is replaced", switches && before.dead_node().is_some()),
+        ("kill in a renewal", is_kill && !is_recovering),
+        ("kill in a recovery", is_kill && is_recovering),
+        ("order in a recovery", is_recovering && matches!(step, Step::Inbox(_))),
+        ("recovery of an open renewal", plan.is_some() && before.successors().count() > 0),
+        ("backup of an earlier roster", plan.is_some_and(|plan| plan.may_lack_seal)),
+        (
+            "rescue that lacks shares",
+            plan.is_some_and(|p| p.disks.count() > 0) && after.keys.len() < before.keys.len(),
+        ),
+        ("late disk", is_late),
+        ("clash of names", is_late && before.lost.iter().any(|name| !before.is_lost(*name))),
     ]
 }

@@ -1,8 +1,10 @@
 //! The steps of a life. Their `Debug` form is the line that a failure prints and a replay reads.
 
 mod setting;
+mod stages;
 
 pub(crate) use setting::Setting;
+pub(crate) use stages::{Choice, Duty, Phase, Source, Stage, Victim};
 
 use std::fmt;
 
@@ -63,6 +65,13 @@ pub(crate) enum Step {
     Rescue(Confirm),
     /// All servers are lost. Custodians restore the last copy of the backup.
     Restore(Confirm),
+    Renewal(Stage),
+    Recovery(Phase),
+    /// The next stage that moves keys is interrupted, and its command is repeated.
+    Kill(Victim),
+    Admin(Node, Duty),
+    /// Operators raise a key's threshold, and the ceremony stops at an offline member.
+    Stall(Name),
 }
 
 impl Step {
@@ -240,6 +249,12 @@ impl Decision {
         )
     }
 
+    /// Returns whether it waits on the board, without an announcement, if it waits at all.
+    pub(crate) fn is_posting(self) -> bool {
+        use Decision::*;
+        matches!(self, EndCoolingOff(_) | EndApproval(..) | EndHybrid | EndOwner | GiveMandate(_))
+    }
+
     pub(crate) fn is_roster(self) -> bool {
         use Decision::*;
         matches!(
@@ -410,6 +425,10 @@ impl Nodes {
         Self(self.0 & !other.0)
     }
 
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
     pub(crate) fn is_within(self, other: Self) -> bool {
         self.minus(other).0 == 0
     }
@@ -434,6 +453,15 @@ pub(crate) struct Committee {
 }
 
 impl Committee {
+    pub(crate) fn raised(self) -> Self {
+        Self { threshold: self.threshold + 1, ..self }
+    }
+
+    /// Returns the most members that a ceremony can do without.
+    pub(crate) fn most_absences(self) -> usize {
+        (self.nodes.count() - self.threshold) / 2
+    }
+
     /// Returns the number of members without which the holder of a mandate for it creates versions.
     pub(crate) fn mandated_absences(self) -> u8 {
         ((self.threshold, self.nodes.count()) == (3, 5)).into()

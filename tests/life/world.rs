@@ -4,7 +4,7 @@ pub(crate) mod time;
 pub(crate) mod users;
 
 use crate::{
-    failure::{Check, Failure, Result},
+    failure::{Check, Failure, Result, ensure},
     step::Node,
 };
 use serde_json::Value;
@@ -14,6 +14,7 @@ use std::{
     env,
     fs::{self, File},
     io::Write,
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
@@ -84,6 +85,15 @@ impl World {
 
     /// Starts one of the programs. Spaces separate the arguments.
     pub(crate) fn spawn(&self, line: &str) -> Process {
+        self.spawn_with(line, Stdio::null())
+    }
+
+    /// Starts a program that asks questions.
+    pub(crate) fn converse(&self, line: &str) -> Process {
+        self.spawn_with(line, Stdio::piped())
+    }
+
+    fn spawn_with(&self, line: &str, stdin: Stdio) -> Process {
         let mut words = line.split_whitespace();
         let name = words.next().expect("a line names its program");
         let mut command = Command::new(match env::var_os("QUORATE_BIN") {
@@ -99,7 +109,7 @@ impl World {
             .current_dir(&self.dir)
             .env("TOKIO_WORKER_THREADS", "1")
             .env_remove("QUORATE_STRICT");
-        let child = command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).spawn();
+        let child = command.stdin(stdin).stdout(stdout).stderr(stderr).spawn();
         Process { child: child.expect("the program starts"), line: line.into(), output }
     }
 
@@ -132,9 +142,14 @@ impl World {
     /// Kills a server, if it runs.
     pub(crate) fn stop_server(&mut self, home: &str) {
         if let Some(mut server) = self.servers.remove(home) {
-            server.child.kill().expect("a child can be killed");
+            server.kill();
             self.finish(server);
         }
+    }
+
+    pub(crate) fn restart_server(&mut self, home: &str) {
+        self.stop_server(home);
+        self.start_server(home);
     }
 
     /// Waits until a server has written to its home several times, or a command has ended.
@@ -156,10 +171,15 @@ impl World {
 
     /// Returns the options that give a new server an address.
     pub(crate) fn address(&self) -> Result<String> {
+        let address = self.reserve()?;
+        Ok(format!("--endpoint {address} --listen {address}"))
+    }
+
+    pub(crate) fn reserve(&self) -> Result<SocketAddr> {
         let socket = quorate_tests::reserve(([127, 0, 0, 1], 0).into())?;
         let address = socket.local_addr()?;
         self.ports.borrow_mut().push(socket);
-        Ok(format!("--endpoint {address} --listen {address}"))
+        Ok(address)
     }
 
     /// Returns the options that describe a new node.
@@ -201,6 +221,34 @@ impl Process {
             let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
             stat.contains(") R ") || stat.contains(") D ")
         })
+    }
+
+    /// Waits until it has printed a line with these words, and returns the word after them.
+    pub(crate) fn word_after(&mut self, words: &str) -> Result<String> {
+        loop {
+            let (has_ended, printed) = (self.has_ended(), fs::read_to_string(&self.output[0])?);
+            let rest = printed.split_once(words).map_or("", |(_, rest)| rest);
+            if let Some((word, _)) = rest.split_once([' ', ':', '\n']) {
+                return Ok(word.into());
+            }
+            ensure!(
+                !has_ended,
+                Command,
+                "`{}` ends: {}",
+                self.line,
+                fs::read_to_string(&self.output[1])?
+            );
+            thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    /// Types its only answer.
+    pub(crate) fn answer(&mut self, line: &str) -> Result {
+        Ok(writeln!(self.child.stdin.take().expect("it asks questions"), "{line}")?)
+    }
+
+    pub(crate) fn kill(&mut self) {
+        self.child.kill().expect("a child can be killed");
     }
 
     pub(crate) fn has_ended(&mut self) -> bool {
@@ -277,7 +325,7 @@ fn last_write(path: &Path) -> Option<SystemTime> {
 }
 
 /// Returns the elements of a JSON array.
-pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> + Clone {
     value.as_array().into_iter().flatten()
 }
 

@@ -29,7 +29,7 @@ pub use network::{CENTRE, Cut, Network};
 pub use output::{json, ok, stderr};
 pub use plan::Plan;
 pub use ports::{reserve, reserve_configured, reserved_address};
-pub use rounds::Tap;
+pub use rounds::{Defect, Tap};
 pub use tail::LogTail;
 pub use waiting::eventually;
 

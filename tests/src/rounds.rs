@@ -6,16 +6,24 @@
 
 use crate::Cluster;
 use http::{Request, Response};
+use quorate_board::call::Call;
 use quorate_client::Home;
 use quorate_crypto::{PublicKey, envelope::Cost};
-use quorate_rpc::{BoxFuture, Channel, Class, DialOptions, Dialer, Peer, Server};
-use quorate_types::keyfile;
+use quorate_rpc::{
+    BoxFuture, Channel, Class, DialOptions, Dialer, Peer, Server,
+    v1::{
+        BoardRequest, BoardResponse,
+        board_client::BoardClient,
+        board_server::{Board, BoardServer},
+    },
+};
+use quorate_types::{Format, keyfile};
 use std::{
     collections::HashMap,
     convert::Infallible,
     fs,
     future::{pending, poll_fn},
-    sync::Arc,
+    sync::{Arc, Mutex},
     task::{Context, Poll},
     time::Duration,
 };
@@ -30,11 +38,26 @@ pub struct Tap {
     _runtime: Runtime,
 }
 
+/// What a tap does wrong, as a faulty coordinator might.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Defect {
+    /// Nothing.
+    #[default]
+    None,
+    /// Keeps the answers of a method for later, and fails its calls.
+    Keep(&'static str),
+    /// Answers a method with what it has kept, as long as that lasts.
+    Replay(&'static str),
+    /// Passes the nodes' lists of postings, and fails the calls that fetch them.
+    NoPostings,
+}
+
 #[derive(Debug, Default)]
 struct Script {
     /// The calls of each round that have not arrived. `None` while all calls pass.
     rounds: Option<Vec<Vec<String>>>,
     ignored: Vec<String>,
+    defect: Defect,
     /// All calls in the order of their arrival, for the message of a failure.
     seen: Vec<String>,
     offences: Vec<String>,
@@ -69,7 +92,8 @@ impl Tap {
         let key = fs::read_to_string(cluster.home("coordinator").join("tls.key")).expect("its key");
         let key = keyfile::read(&key, None, &Cost::FLOOR).expect("a key without a passphrase");
         let script = watch::Sender::default();
-        let relay = Relay { script: script.clone(), channels: Arc::new(channels) };
+        let relay =
+            Relay { script: script.clone(), channels: Arc::new(channels), kept: Arc::default() };
         let class = Class::new("tap", 4096, Duration::ZERO, Duration::from_secs(120));
         let server = Server::builder(&key).expect("TLS").add_service(&class, relay);
         drop(server.serve(listener, pending()).expect("the port serves"));
@@ -80,6 +104,11 @@ impl Tap {
     /// Lets the calls of a method or a service pass uncounted, such as a gateway's periodic ones.
     pub fn ignore(&self, name: &str) {
         self.script.send_modify(|script| script.ignored.push(name.to_owned()));
+    }
+
+    /// Gives the tap another defect.
+    pub fn set_defect(&self, defect: Defect) {
+        self.script.send_modify(|script| script.defect = defect);
     }
 
     /// Runs `action`, which must make exactly these calls. `|` ends a round, and `*N` repeats a
@@ -171,6 +200,24 @@ impl Drop for Held<'_> {
 struct Relay {
     script: watch::Sender<Script>,
     channels: Arc<HashMap<PublicKey, Channel>>,
+    kept: Arc<Mutex<Answers>>,
+}
+
+type Answers = HashMap<&'static str, Vec<Response<Body>>>;
+
+struct ListsOnly(Channel);
+
+#[tonic::async_trait]
+impl Board for ListsOnly {
+    async fn call(
+        &self,
+        request: tonic::Request<BoardRequest>,
+    ) -> Result<tonic::Response<BoardResponse>, Status> {
+        if matches!(Call::from_bytes(&request.get_ref().call), Ok(Call::Fetch(..))) {
+            return Err(Status::unavailable("the connection broke"));
+        }
+        BoardClient::new(self.0.clone()).call(request.into_inner()).await
+    }
 }
 
 impl NamedService for Relay {
@@ -212,7 +259,23 @@ impl Relay {
         let mut channel = channel.ok_or_else(|| Status::permission_denied("no home of the tap"))?;
         let broken = |error: tonic::transport::Error| Status::unavailable(error.to_string());
         poll_fn(|cx| channel.poll_ready(cx)).await.map_err(broken)?;
-        channel.call(request).await.map_err(broken)
+        let defect = self.script.borrow().defect;
+        if matches!(defect, Defect::NoPostings) && service == "Board" {
+            let Ok(response) = BoardServer::new(ListsOnly(channel)).call(request).await;
+            return Ok(response);
+        }
+        let response = channel.call(request).await.map_err(broken)?;
+        let mut kept = self.kept.lock().expect("no call panics");
+        match defect {
+            Defect::Keep(name) if name == method => {
+                kept.entry(name).or_default().push(response);
+                Err(Status::invalid_argument("the tap keeps this answer"))
+            }
+            Defect::Replay(name) if name == method => {
+                Ok(kept.entry(name).or_default().pop().unwrap_or(response))
+            }
+            _ => Ok(response),
+        }
     }
 }
 

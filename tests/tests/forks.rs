@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, stderr};
+use quorate_tests::{Cluster, eventually, stderr};
 
 /// Runs an operator's command that must succeed; what it printed.
 fn done(cluster: &Cluster, args: &[&str]) -> String {
@@ -95,4 +95,62 @@ fn forked_chain_continues_after_operators_choose() {
     // Orders that do not fork anything are not made to.
     let fault = refused(&cluster, &["order", "resolve", &one, &end]);
     assert!(fault.contains("do not follow the same order"), "{fault}");
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+/// Leaves the order of each first command at node 5 alone, as a coordinator does that dies, and has the
+/// other nodes carry out the second.
+fn split(cluster: &mut Cluster, commands: &[(&str, &str)]) {
+    let shown = quorate_tests::json(&cluster.operator(&words("--output json cluster show")));
+    let node = shown["nodes"][4]["endpoint"].as_str().unwrap();
+    let file = |at: usize| cluster.home(&format!("{at}.order")).display().to_string();
+    let files: Vec<String> = (0..commands.len()).map(file).collect();
+    for ((first, _), file) in commands.iter().zip(&files) {
+        done(cluster, &words(&format!("{first} --order-out {file}")));
+    }
+    cluster.stop_coordinator();
+    for file in &files {
+        done(cluster, &["--node", node, "order", "submit", file]);
+    }
+    cluster.stop(5);
+    cluster.start_coordinator();
+    eventually("the coordinator answers", || cluster.operator(&["key", "list"]).status.success());
+    for (_, second) in commands {
+        done(cluster, &words(&format!("{second} --allow-absent 1 --yes")));
+    }
+    cluster.start_node(5);
+    cluster.wait_until_serving();
+}
+
+fn forks(cluster: &Cluster) -> Vec<String> {
+    let status = done(cluster, &["cluster", "status"]);
+    status.lines().filter(|line| line.contains("have forked")).map(str::to_owned).collect()
+}
+
+#[test]
+#[ignore = "ci"]
+fn retries_converge_and_a_rival_has_a_remedy() {
+    let cluster = &mut Cluster::of(5).threshold(3).start();
+    cluster.key("old");
+    let (create, rotate) = ("key create new --client client", "key rotate old");
+    let rivals = ("key create rival --purpose sign", "key create rival");
+    split(cluster, &[(create, create), (rotate, rotate), rivals]);
+
+    let mut found = Vec::new();
+    eventually("only the rival has forked", || {
+        found = forks(cluster);
+        matches!(&found[..], [only] if only.contains("key rival"))
+    });
+    let sides = words(found[0].split_once("order resolve").unwrap().1);
+    let fault = refused(cluster, &["order", "resolve", sides[1], sides[0]]);
+    assert!(fault.contains("it must stay"), "{fault}");
+    done(cluster, &["order", "resolve", sides[0], sides[1]]);
+    // A refresh needs all five nodes on one chain.
+    for key in ["new", "old", "rival"] {
+        done(cluster, &["share", "refresh", key]);
+    }
+    assert_eq!(forks(cluster), [""; 0]);
 }

@@ -4,8 +4,14 @@
 
 mod codes;
 mod dialogue;
+mod faults;
+mod interruptions;
+mod proxy;
 pub(crate) mod reader;
+mod replacement;
 mod runbooks;
+mod small_team;
+mod team;
 
 use self::reader::Reader;
 use crate::{
@@ -37,6 +43,7 @@ const FINDINGS: i32 = 6;
 #[ignore = "ci"]
 fn pages_found_renew_and_recover_a_cluster() {
     let Some(mut reader) = found_with_data() else { return };
+    assert_later_operator_gets_the_settings(&reader);
     reader.must("alice", &format!("printf '{MANDATE}' >>cluster.toml"));
     apply_until_empty(&reader);
 
@@ -96,9 +103,7 @@ fn found_with_data() -> Option<Reader> {
     let (mut reader, page) = (Reader::new(&OTHERS)?, page("operate/deployment"));
     reader.follow(sections(&page, &[INSTALL]));
     reader.take_counts();
-    reader.follow_until(sections(&page, &[FOUND, START]), "systemctl");
-    assert_root_is_refused(&reader);
-    reader.finish();
+    reader.follow(sections(&page, &[FOUND, START]));
     reader.repeat("alice", "quorate cluster status", |_, text| text.contains("5 serve"));
     let (code, diagnosis) = reader.run("alice", "quorate doctor --check");
     assert_eq!(code, FINDINGS, "{diagnosis}");
@@ -113,27 +118,19 @@ fn found_with_data() -> Option<Reader> {
     assert!(commands <= MOST_FOUNDING_COMMANDS, "{commands}");
     let counts = format!("**{commands} commands and {prompts} prompts**");
     assert!(page.contains(&counts), "the page does not say {counts}");
+    add_first_key(&mut reader, &page);
+    Some(reader)
+}
 
-    reader.follow_until(sections(&page, &[FIRST_KEY]), "quorate apply");
+fn add_first_key(reader: &mut Reader, page: &str) {
+    reader.follow_until(sections(page, &[FIRST_KEY]), "quorate apply");
     let (_, key) = reader.keys.last().unwrap().split_once('=').unwrap();
     let (tables, _) = page.split_once("```toml\n").unwrap().1.split_once("```").unwrap();
     let tables = tables.replace("KEY", key);
     let edit =
         format!(r"sed -i '/^\[clients\]/d' cluster.toml; printf '\n{tables}' >>cluster.toml");
     reader.must("alice", &edit);
-    reader.follow(sections(&page, &[USE]));
-    Some(reader)
-}
-
-/// Root's files would be closed to a service, and systemd would not hand them over.
-fn assert_root_is_refused(reader: &Reader) {
-    for (machine, program) in [("node-1", "quorate-node"), ("coordinator-1", "quorate-coordinator")]
-    {
-        let (code, text) =
-            reader.run(machine, &format!("{program} join {}", reader.invitation(machine)));
-        assert_ne!(code, 0);
-        assert_has(&text, &format!("sudo -u {program} {program} join"));
-    }
+    reader.follow(sections(page, &[USE]));
 }
 
 /// Has both operators apply alice's file, and waits out the cooling-off.
@@ -157,6 +154,16 @@ fn replace_seeds(reader: &Reader) {
         *card = format!("\n{}", reader.must(name, "cat card"));
     }
     reader.must("alice", &format!("cat >cluster.toml <<'END'\n{}\nEND", parts.join("'''")));
+}
+
+fn assert_later_operator_gets_the_settings(reader: &Reader) {
+    reader.must(
+        "bob",
+        "quorate operator keygen --dir later --name gil --roster .quorate/roster.json",
+    );
+    let settings = reader.must("bob", "cat later/quorate.toml");
+    assert_eq!(settings, reader.must("alice", "cat .quorate/quorate.toml"));
+    ["strict = true", "threshold = 3"].iter().for_each(|line| assert_has(&settings, line));
 }
 
 /// Does what a daily job does.

@@ -6,6 +6,7 @@ mod beside;
 mod cooling;
 mod doctor;
 mod earlier;
+mod inbox;
 mod mistakes;
 mod outages;
 mod pairs;
@@ -26,6 +27,28 @@ fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
 #[track_caller]
 fn ask(cluster: &Cluster, line: &str) -> Value {
     json(&run(cluster, "operator-1", &format!("--output json {line}")))
+}
+
+/// Does [`ask`] for a loop: a command that fails without a report yields `null`.
+fn attempt(cluster: &Cluster, line: &str) -> Value {
+    let output = run(cluster, "operator-1", &format!("--output json {line}"));
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+/// Returns the first report of `doctor` for which every party has answered in time.
+fn checked(cluster: &Cluster, home: &str, line: &str) -> Value {
+    let mut report = Value::Null;
+    eventually("everything is checked", || {
+        let output = run(cluster, home, &format!("--output json {line}"));
+        report = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        report["unknown"] == json!([])
+    });
+    report
+}
+
+/// An order counts as waiting until its veto has reached the last node.
+fn await_no_waiting(cluster: &Cluster) {
+    eventually("nothing waits", || attempt(cluster, "order waiting")["orders"] == json!([]));
 }
 
 fn file(cluster: &Cluster) -> String {
@@ -69,9 +92,16 @@ fn assert_exit(output: &Output, code: i32) {
     assert_eq!(output.status.code(), Some(code), "{stdout}{}", stderr(output));
 }
 
+/// A node that lags can leave a point unknown for a while, or still list an order as due.
 #[track_caller]
 fn assert_no_drift(cluster: &Cluster) {
-    assert_exit(&run(cluster, "operator-3", "plan FILE --check"), 0);
+    let mut check = None;
+    eventually("the nodes agree", || {
+        let output = check.insert(run(cluster, "operator-3", "--output json plan FILE --check"));
+        let plan: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        plan["unknown"][0].is_null() && plan["waiting"][0].is_null()
+    });
+    assert_exit(&check.unwrap(), 0);
 }
 
 /// Encrypts the word "secret". A client finds only the keys that are granted to it.

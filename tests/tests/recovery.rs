@@ -4,6 +4,7 @@
 
 mod decisions;
 mod hybrid;
+mod late;
 mod mishaps;
 mod owner;
 mod reader;

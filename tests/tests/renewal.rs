@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod guards;
 mod options;
 mod seating;
+mod terms;
 
 use crate::recovery::appoint_custodians;
 use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
@@ -129,6 +131,8 @@ fn renewal_keeps_keys_serving_and_survives_interruptions() {
     // One operator stops refreshes, and the key serves on.
     let halt = ok(&run(&cluster, CAROL, "freeze dealings node-3 --reason snapshot"));
     has(&halt, "freeze dealing to node-3 (identity ");
+    ends(&run(&cluster, ALICE, &begin), REFUSED, "its disk had this next identity");
+    let (card, code) = prepare_by(&cluster, 3, "renew --fresh");
     signs_once(&cluster, &card, &code);
     eventually("the cooling-off ends", || has_cooled_off(&cluster));
     let mut log = cluster.tail("coordinator");
@@ -177,6 +181,7 @@ fn signs_once(cluster: &Cluster, card: &str, code: &str) {
     has(&ok(&proposed), "signed by 1 of 2");
     let covered = "2 moves of key versions, 1 schedule of versions, the mandate for shop/";
     has(&stderr(&proposed), covered);
+    has(&stderr(&proposed), "dealing to node-3 is halted. Go on only if");
     ends(&run(cluster, BOB, &format!("cluster renew 3 {wrong}")), REFUSED, "nothing is signed");
     let waiting = report(cluster, BOB, "cluster renew --yes");
     assert_eq!(waiting["signatures"], 1);
@@ -193,7 +198,6 @@ fn interrupted_moves(cluster: &mut Cluster) {
     // A folder in the place of the switch's last file ends the node in the middle of it.
     let obstacle = cluster.home("node-3").join("renewed.roster");
     fs::create_dir_all(obstacle.join("full")).unwrap();
-    let halt = report(cluster, CAROL, "freeze dealings node-4 --reason doubt");
     let mut command = cluster.start_quorate(CAROL, &["cluster", "renew"]);
     assert!(!cluster.wait_for_end(3, LIMIT).success());
     command.kill().unwrap();
@@ -202,6 +206,7 @@ fn interrupted_moves(cluster: &mut Cluster) {
     cluster.start_node(3);
     cluster.wait_until_serving();
 
+    let halt = report(cluster, CAROL, "freeze dealings node-4 --reason doubt");
     let halted = run(cluster, CAROL, "cluster renew");
     assert!(!halted.status.success());
     has(&stderr(&halted), "dealing to node 4 is frozen");

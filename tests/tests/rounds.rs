@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, Tap, binary, ok, reserved_address, stderr};
+use quorate_tests::{Cluster, Tap, binary, eventually, json, ok, reserved_address, stderr};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -31,6 +31,41 @@ fn common_operations_keep_their_rounds() {
     let tap = Tap::before(&cluster, &["client", "operator-1"]);
     commands(&cluster, &tap);
     transit(&cluster, &tap);
+}
+
+#[test]
+#[ignore = "ci"]
+fn before_and_after_costs_no_round() {
+    let cluster = Cluster::of(3).threshold(2).operators(3).start();
+    let run = |home, line: &str| cluster.quorate(home, &Vec::from_iter(line.split(' ')), b"");
+    let propose = |line: &str| {
+        let proposed = json(&run("operator-1", &format!("--output json {line}")));
+        proposed["order"].as_str().unwrap().to_owned()
+    };
+    let mut grant = String::new();
+    for (line, code) in [
+        ("key create k", 0),
+        ("key grant k --client client --days 5", 0),
+        ("cooling-off set 2d", 0),
+        ("key grant k --client client --days 9", 8),
+    ] {
+        grant = propose(line);
+        let approved = run("operator-2", &format!("order approve {grant} --yes"));
+        assert_eq!(approved.status.code(), Some(code), "{approved:?}");
+    }
+    let (rule, tap) = (propose("cooling-off set 3d"), Tap::before(&cluster, &["operator-3"]));
+    let table = fs::read_to_string("tests/rounds_of_orders.txt").unwrap();
+    for line in table.lines().filter(|line| !line.starts_with('#')) {
+        let (words, rounds) = line.split_once(" =>").unwrap();
+        let words = words.replace("RULE", &rule).replace("GRANT", &grant);
+        // A slow or lagging node causes further calls. Any one pass proves the rounds.
+        eventually(line, || {
+            let passed = tap.attempt(rounds, || run("operator-3", &words));
+            passed.inspect_err(|offences| println!("{offences}")).is_ok_and(|output| {
+                output.status.success() && (ok(&output) + &stderr(&output)).contains("place of")
+            })
+        });
+    }
 }
 
 fn commands(cluster: &Cluster, tap: &Tap) {

@@ -298,6 +298,18 @@ impl Part for OwnFreeze {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnFreezes(pub Vec<OwnFreeze>);
 
+impl OwnFreezes {
+    /// Decodes an annex without the entry by which a halted node names its next identity.
+    ///
+    /// # Errors
+    /// [`CodecError`].
+    pub fn from_annex(annex: &[u8]) -> Result<Self, CodecError> {
+        let mut own = Self::from_bytes(annex)?;
+        own.0.retain(|freeze| !matches!(freeze.target, Target::Dealings(_)));
+        Ok(own)
+    }
+}
+
 impl Part for OwnFreezes {
     fn write(&self, w: &mut Writer) {
         w.list(&self.0);

@@ -71,6 +71,10 @@ pub mod refresh;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod renewal;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod sequel;
 
 /// Not a stable interface.

@@ -65,15 +65,26 @@ impl Part for SignedPaper {
 /// hash, so that no signer can copy it from the roster that is to be checked.
 #[must_use]
 pub fn code(identity: &PublicKey) -> String {
-    let digits = hash_of(&[b"QRNW", &identity.as_bytes()[..]].concat()).to_string();
-    [0, 4, 8, 12, 16].map(|at| &digits[at..at + 4]).join("-")
+    hash_groups(identity, 5)
 }
 
-/// Returns whether a person has typed the [`code`] of an identity, in any case and grouping.
+/// Returns the [`code`] of a guided procedure, which has three more groups, and so 128 bits.
+#[must_use]
+pub fn long_code(identity: &PublicKey) -> String {
+    hash_groups(identity, 8)
+}
+
+/// Returns whether a person has typed the [`code`] or the [`long_code`] of an identity, in any case
+/// and grouping.
 #[must_use]
 pub fn is_code_of(typed: &str, identity: &PublicKey) -> bool {
-    let digits = |text: &str| text.replace(['-', ' '], "").to_ascii_lowercase();
-    digits(typed) == digits(&code(identity))
+    let is_typed = |code: String| quorate_types::invitation::is_code(typed, &code);
+    is_typed(long_code(identity)) || is_typed(code(identity))
+}
+
+fn hash_groups(identity: &PublicKey, groups: usize) -> String {
+    let digits = hash_of(&[b"QRNW", &identity.as_bytes()[..]].concat()).to_string();
+    (0..groups).map(|group| &digits[4 * group..][..4]).collect::<Vec<_>>().join("-")
 }
 
 #[cfg(test)]
@@ -97,6 +108,9 @@ mod tests {
         let code = code(&own);
         assert!(is_code_of(&code.to_uppercase().replace('-', " "), &own));
         assert!(!is_code_of(&code, &other));
+        let long = long_code(&own);
+        assert!(long.len() == 39 && long.starts_with(&code) && is_code_of(&long, &own));
+        assert!(!is_code_of(&format!("{code}{}", &long_code(&other)[24..]), &own));
         assert!(!is_code_of(&code[..19], &own) && !is_code_of("", &own));
     }
 }

@@ -244,7 +244,7 @@ fn help(error: &Error) -> Option<&'static str> {
         ),
         RefusalReason::UnknownClient => Some(
             "keys are used from a client's home, not an operator's. An operator makes a client \
-                 known: quorate client add NAME PUBLIC-KEY",
+                 known: quorate client add NAME PUBLIC-KEY; a revoked client needs a new key",
         ),
         RefusalReason::Disabled => {
             Some("quorate key enable KEY (after a recovery: quorate recovery confirm DIR)")

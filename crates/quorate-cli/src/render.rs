@@ -27,6 +27,7 @@ pub(crate) mod reconciliation;
 pub(crate) mod roster;
 pub(crate) mod roster_history;
 mod times;
+pub(crate) mod unreachable;
 pub mod uses;
 pub(crate) mod version_deletions;
 

@@ -74,6 +74,7 @@ mod rotations;
 pub(crate) mod sequel;
 mod shares;
 mod submission;
+mod terms;
 mod values;
 mod versions;
 
@@ -102,6 +103,7 @@ pub use versions::{NewVersion, Rotation};
 /// Parts that the command uses one by one. Not a stable interface.
 #[doc(hidden)]
 pub mod internal {
+    pub(crate) use super::findings::short_list;
     pub use super::{
         access::withdraw,
         backups::{Backups, KeyBackups},

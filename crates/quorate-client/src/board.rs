@@ -25,6 +25,7 @@ pub use plan::PlanStep;
 /// Not a stable interface.
 #[doc(hidden)]
 pub use pending::renewed;
+pub(crate) use pending::replaced;
 
 /// Not a stable interface.
 #[doc(hidden)]
@@ -51,3 +52,7 @@ pub use exchange::Posted;
 /// Not a stable interface.
 #[doc(hidden)]
 pub use quorate_quorum::board::Reading;
+
+/// The sections that a command has read, and need not read again. Not a stable interface.
+#[doc(hidden)]
+pub type Board = std::collections::BTreeMap<quorate_board::Section, Reading>;

@@ -220,7 +220,8 @@ impl Client {
         }
     }
 
-    /// Returns all versions of a key up to `newest`, ascending. Fetches those that have no pin.
+    /// Returns all versions of a key up to `newest`, ascending. Fetches those that have no pin, and
+    /// leaves out [those that are out of reach](Self::unreachable_versions).
     ///
     /// # Errors
     /// The same as for [`Client::key`].
@@ -236,6 +237,26 @@ impl Client {
         }
         versions.push(newest.clone());
         Ok(versions)
+    }
+
+    /// Returns the versions that an ascending list of a key's versions lacks, and that nodes which do
+    /// not answer may hold. A list without gaps costs no call.
+    pub async fn unreachable_versions(&self, listed: &[Key]) -> Vec<KeyVersion> {
+        let Some(newest) = listed.last() else { return Vec::new() };
+        let older = (1..newest.version().get()).filter_map(KeyVersion::new);
+        let mut gaps =
+            Vec::from_iter(older.filter(|v| listed.binary_search_by_key(v, Key::version).is_err()));
+        if !gaps.is_empty() {
+            let destroyed =
+                Box::pin(self.0.destroyed_versions(newest.name())).await.unwrap_or_default();
+            gaps.retain(|version| !destroyed.contains(version));
+        }
+        let mut unreachable = Vec::new();
+        for version in gaps {
+            let found = self.0.fresh_version(newest.name(), version).await;
+            unreachable.extend(found.is_err_and(|e| e.is_key_unreachable()).then_some(version));
+        }
+        unreachable
     }
 
     /// Fetches the roster chain, and keeps it if it extends the known one. The client does this

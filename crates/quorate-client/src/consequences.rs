@@ -21,7 +21,9 @@ use quorate_control::{
     predict::predict_with,
     snapshot::Part,
 };
-use quorate_types::{Action, Millis, Order, authority::proof::stated_effect, text::one_line};
+use quorate_types::{
+    Action, Hash, KeyName, Millis, Order, authority::proof::stated_effect, text::one_line,
+};
 use std::{collections::BTreeSet, fmt};
 
 /// The most settings that are read to warn an author. Each costs a call to every node.
@@ -118,6 +120,14 @@ impl Operator {
                 _ => {}
             }
         }
+        for order in decisions(steps).filter_map(Decision::order) {
+            if let Some(new) = order.action.create_key()
+                && order.predecessor == Hash::default()
+                && self.client().is_lost_name(&new.name).await.unwrap_or(false)
+            {
+                hearsay.lost_names.push(new.name.clone());
+            }
+        }
         if refreshes {
             hearsay.earlier_clients = Box::pin(self.earlier_clients()).await;
         }
@@ -136,6 +146,8 @@ impl Operator {
 pub(crate) struct Hearsay {
     schedules: Vec<ListedSchedule>,
     lacks_schedules: bool,
+    /// The names of lost keys that new ones take.
+    lost_names: Vec<KeyName>,
     /// The clients that a refresh rule may lock out.
     earlier_clients: EarlierClients,
 }
@@ -155,6 +167,10 @@ pub(crate) fn losses(seen: &Observation, hearsay: &Hearsay, steps: &[Step]) -> V
         found.extend(own.into_iter().map(|loss| loss.in_step(stage > 0)));
     });
     found.dedup();
+    found.extend(hearsay.lost_names.iter().map(|name| {
+        let what = "loses its name, and can then return only in place of the new key";
+        Consequence::new(format!("the lost key {name}"), what, Onset::WithEffect)
+    }));
     let orders: Vec<&Order> = decisions(steps).filter_map(Decision::order).collect();
     found.extend(orders::paused_schedule(&hearsay.schedules, &orders));
     let mut unread = BTreeSet::from_iter(seen.snapshot.unread().map(|(part, _)| part.to_string()));

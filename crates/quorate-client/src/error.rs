@@ -280,8 +280,12 @@ impl Error {
     #[doc(hidden)]
     #[must_use]
     pub fn is_key_unseen(&self) -> bool {
-        matches!(self, Self::UnknownKey { .. })
-            || matches!(self, Self::Party { fault, .. } if Reason::KeyUnreachable.explains(fault))
+        matches!(self, Self::UnknownKey { .. }) || self.is_key_unreachable()
+    }
+
+    /// Returns whether no node that answered has the key, and the others may.
+    pub(crate) fn is_key_unreachable(&self) -> bool {
+        matches!(self, Self::Party { fault, .. } if Reason::KeyUnreachable.explains(fault))
     }
 
     /// Ranks errors by how much they explain. Among several parties' errors the highest is

@@ -9,14 +9,13 @@ mod orders;
 mod scope;
 
 pub(crate) use self::explain::unsubmitted;
-pub use self::{health::Depth, scope::Scope};
+pub use self::{explain::MAX_EXPLAINED, health::Depth, scope::Scope};
 use crate::{
     backup::{Arrangement, BackupError, BackupState, Backups},
-    board::{ApprovalRule, CoolingOff, FreezeList, MandateStatus, PendingOrders, Reading},
+    board::{ApprovalRule, Board, CoolingOff, FreezeList, MandateStatus, PendingOrders},
     error::Error,
     operator::Operator,
 };
-use quorate_board::Section;
 use quorate_control::{
     assemble::{Reports, assemble},
     decision::Stamp,
@@ -25,7 +24,7 @@ use quorate_control::{
 use quorate_host::sync::lock;
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::text::one_line;
-use std::{collections::BTreeMap, sync::Mutex};
+use std::sync::Mutex;
 
 /// A snapshot, with the signed originals from the same reading. Those that were not read are `None`.
 #[derive(Debug)]
@@ -37,7 +36,7 @@ pub struct Observation {
     pub approvals: Option<Vec<ApprovalRule>>,
     pub freezes: Option<FreezeList>,
     pub arrangement: Option<Arrangement>,
-    pub board: BTreeMap<Section, Reading>,
+    pub board: Board,
     /// The errors behind the unknown parts.
     failures: Vec<(Unknown, Error)>,
 }
@@ -46,8 +45,13 @@ impl Operator {
     /// Reads the parts of the cluster that a scope names, side by side. A part that fails is unknown.
     #[doc(hidden)]
     pub async fn observe(&self, scope: &Scope) -> Observation {
+        self.observe_with(scope, Board::new()).await
+    }
+
+    /// Does [`Self::observe`], and takes the sections in `board` as they are.
+    pub(crate) async fn observe_with(&self, scope: &Scope, board: Board) -> Observation {
         let observer = Observer { operator: self, scope, failures: Mutex::default() };
-        Box::pin(observer.observe(BTreeMap::new())).await
+        Box::pin(observer.observe(board)).await
     }
 }
 
@@ -61,7 +65,7 @@ impl Observation {
             approvals: None,
             freezes: None,
             arrangement: None,
-            board: BTreeMap::new(),
+            board: Board::new(),
             failures: Vec::new(),
         }
     }
@@ -94,7 +98,7 @@ struct Observer<'a> {
 }
 
 impl Observer<'_> {
-    async fn observe(self, board: BTreeMap<Section, Reading>) -> Observation {
+    async fn observe(self, board: Board) -> Observation {
         let client = self.operator.client();
         if self.scope.has(Part::Proposals) && self.scope.patience.is_none() {
             // A newer roster makes proposals stale. The readings report an outage.

@@ -46,6 +46,7 @@ pub use past::Past;
 
 use crate::{
     admin::{Admin, BatchProgress, Notice, RosterConsent},
+    board::Board,
     network::api::Progress,
     observe::Observation,
     operator::Operator,
@@ -62,6 +63,7 @@ pub struct Ordering<'a> {
     imported: Option<&'a OwnedKey>,
     is_just_drafted: bool,
     observed: Option<&'a Observation>,
+    board: Option<&'a Board>,
     progress: &'a (dyn Fn(&Progress) + Sync),
     batch_progress: &'a (dyn Fn(BatchProgress) + Sync),
 }
@@ -77,6 +79,7 @@ impl<'a> Ordering<'a> {
             imported: None,
             is_just_drafted: false,
             observed: None,
+            board: None,
             progress: &|_| {},
             batch_progress: &|_| {},
         }
@@ -111,6 +114,13 @@ impl<'a> Ordering<'a> {
     #[must_use]
     pub fn just_drafted(self) -> Self {
         Self { is_just_drafted: true, ..self }
+    }
+
+    /// Has the review of a rule or a backup order use sections that were just read. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn having_read(self, board: &'a Board) -> Self {
+        Self { board: Some(board), ..self }
     }
 
     /// Has reviews use an observation of the whole cluster. Not a stable interface.

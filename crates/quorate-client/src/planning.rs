@@ -48,7 +48,12 @@ impl<'a> Comparison<'a> {
     /// Observes the cluster, and plans the way to a file.
     pub async fn new(operator: &'a Operator, source: &Source) -> Result<Self, PlanningError> {
         let observation = operator.observe(&Scope::cluster()).await;
-        let observation = observation.complete().map_err(PlanningError::Unobserved)?;
+        let mut observation = observation.complete().map_err(PlanningError::Unobserved)?;
+        for name in source.content.key_names() {
+            if operator.client().is_lost_name(&name).await.map_err(PlanningError::Unobserved)? {
+                observation.snapshot.lost.insert(name);
+            }
+        }
         let desired =
             Desired::resolve(source, &observation.snapshot).map_err(PlanningError::Mistake)?;
         let plan = plan(&observation.snapshot, &desired).map_err(|refusal| {

@@ -4,19 +4,20 @@
 //! A renewal is a roster that differs in one node's identity, and that roster's [`Sequel`]. It has no
 //! state of its own: every step is found from the inbox, the rosters and the keys' records.
 
+mod guard;
 mod sequel;
 
 pub use sequel::{Counts, Sequel};
 
 use crate::{
-    admin::{Admin, KeyAtRisk, RosterChangeError, RosterDraft},
-    board::{Inbox, Papers, Pending, Stage, Waiting, renewed},
+    admin::{Admin, KeyAtRisk, RosterChangeError, RosterDraft, internal::CheckedRoster},
+    board::{Inbox, Papers, Pending, Stage, Waiting, replaced},
     error::Error,
     operator::Operator,
 };
 use quorate_types::{Format, NodeCard, NodeEntry, NodeIndex, Roster};
 
-/// A renewal whose roster is not in effect yet.
+/// A renewal or a replacement whose roster is not in effect yet.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Upcoming {
@@ -47,13 +48,19 @@ impl Operator {
     /// Fails if the board cannot be read.
     #[doc(hidden)]
     pub async fn upcoming_renewals(&self) -> Result<Vec<Upcoming>, Error> {
-        let inbox = Box::pin(Inbox::new(self).read()).await?.orders;
+        let inbox = Box::pin(Inbox::new(self).read()).await?;
+        // A signer who overlooked the proposal would make a rival.
+        if 2 * inbox.silent.len() > self.cluster().roster().nodes.len() {
+            let text = "too few nodes show their proposals; try again";
+            return Err(guard::outage(quorate_rpc::Fault::unavailable(text)));
+        }
+        let inbox = inbox.orders;
         let waiting = Box::pin(self.cooling_off()).await?.orders;
         let cluster = self.cluster();
         let upcoming = |papers: &Papers, awaits: Awaits| {
             let Papers::Roster(chain) = papers else { return None };
             let roster = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;
-            let node = renewed(cluster.roster(), &roster)?.clone();
+            let node = replaced(cluster.roster(), &roster)?.clone();
             (roster.previous == cluster.roster_hash()).then_some(Upcoming {
                 roster,
                 papers: papers.clone(),
@@ -74,6 +81,20 @@ impl Operator {
 }
 
 impl Admin<'_> {
+    /// Checks the roster in which the node of a card has taken its index. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Admin::draft_roster`].
+    #[doc(hidden)]
+    pub async fn check_replacement(
+        &self,
+        card: NodeCard,
+    ) -> Result<CheckedRoster, RosterChangeError> {
+        let mut next = self.next_roster().await?;
+        next.replace_node(card.entry.index.get(), card)?;
+        self.check_roster(next).await
+    }
+
     /// Drafts the roster in which a node has the identity of a card, and all else as before. Also returns
     /// the versions of which only `t` other members prove their shares. Not a stable interface.
     ///
@@ -87,6 +108,14 @@ impl Admin<'_> {
     ) -> Result<(RosterDraft, Vec<KeyAtRisk>), RosterChangeError> {
         let mut next = self.next_roster().await?;
         if let Some(entry) = next.roster().node(index) {
+            let site = |n: &NodeEntry| (n.provider.firm(), n.home.clone(), n.location.clone());
+            if site(entry) != site(&card.entry) {
+                let name = &entry.name;
+                return Err(RosterChangeError::Invalid(format!(
+                    "the card states another provider or country than {name} has, so it is no \
+                     renewal. For another machine: quorate cluster replace {name} --invite"
+                )));
+            }
             // The node's home may not know a later address.
             card.entry = NodeEntry { identity: card.entry.identity, ..entry.clone() };
         }

@@ -60,6 +60,19 @@ pub struct Inventory {
     /// Of a key's reshares, nodes list only the newest.
     pub orders: BTreeMap<Hash, Nodes>,
     pub versions: BTreeMap<KeyName, BTreeMap<KeyVersion, Nodes>>,
+    /// The settings that an unlisted order narrows, by the nodes' unsigned word.
+    pub narrowed: BTreeMap<Revised, Nodes>,
+}
+
+impl Inventory {
+    /// Returns the settings whose values must be read, because the listed orders do not decide them.
+    pub fn to_read(&self) -> impl Iterator<Item = &Revised> {
+        let seconded = self.narrowed.iter().filter(|(_, nodes)| nodes.len() >= LOWEST_THRESHOLD);
+        seconded.map(|(subject, _)| subject).filter(|subject| match subject {
+            Revised::Access(key) | Revised::KeyState(key) => self.versions.contains_key(key),
+            Revised::Group(_) => true,
+        })
+    }
 }
 
 /// One setting as each node reports it.

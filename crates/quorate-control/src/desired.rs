@@ -20,7 +20,7 @@ pub use self::{
     remark::{Remark, RemarkKind},
     source::{Mistake, Source, Word},
     subject::Subject,
-    writer::{Toml, list},
+    writer::{Toml, list, quoted},
 };
 use crate::{
     snapshot::{RuleName, Snapshot},

@@ -7,9 +7,11 @@
 //! | `{key}` | the field `key`, or the placeholder `KEY` if the diagnostic has none |
 //! | `{#keys}` | the length of a list |
 //! | `{*nodes}` | a whole list, of which text otherwise shows the first five |
+//! | `{+keys}` | the first five of a list, `and 4 more` |
 //! | `{@keys}` | a list of keys with its noun: `key a`, `keys a, b`, or `9 keys (a, b, …)` |
 //! | `{keys/is/are}` | the first form for one element or the number 1, and otherwise the second |
 //! | `[ at {time}]` | the part, or nothing if one of its fields is absent |
+//! | `''` | a backtick that begins or ends no command |
 //! | a command in backticks | the command, quoted for a shell. Words in capitals are placeholders |
 
 mod field;

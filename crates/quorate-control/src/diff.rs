@@ -4,7 +4,10 @@ mod direction;
 mod facts;
 
 pub use self::direction::{Direction, covers};
-pub(crate) use self::facts::{Facts, can_be_met};
+pub(crate) use self::{
+    direction::implies,
+    facts::{Facts, can_be_met},
+};
 use crate::snapshot::{MandateState, Snapshot};
 use quorate_board::{approvals, freeze::Target};
 use quorate_crypto::PublicKey;

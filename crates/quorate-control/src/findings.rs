@@ -84,6 +84,7 @@ fn problems(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
     let Snapshot { roster, health, now, .. } = snapshot;
     let mut found = availability(roster, health, keys, *now);
     found.extend(keys::forks(snapshot));
+    found.extend(keys::concentrated(snapshot));
     found.extend(keys::without_canaries(snapshot, keys));
     found.extend(nodes::canaries(roster, known(&health.canaries)));
     found.extend(schedules::ends(known(&health.schedule_ends)));

@@ -21,6 +21,8 @@ pub mod plan;
 #[doc(hidden)]
 pub mod predict;
 #[doc(hidden)]
+pub mod renewal;
+#[doc(hidden)]
 pub mod rows;
 #[doc(hidden)]
 pub mod snapshot;

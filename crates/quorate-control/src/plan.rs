@@ -11,6 +11,7 @@ mod cooling;
 mod dependencies;
 mod drift;
 mod matching;
+mod overtaking;
 mod phase;
 mod refusal;
 mod rules;
@@ -27,9 +28,11 @@ pub use self::{
 use crate::{
     decision::{Content, Decision, Step},
     desired::{Desired, Remark, Subject},
+    diff,
+    predict::predict,
     snapshot::{RuleName, Snapshot},
 };
-use quorate_board::{Notice, approvals::Rule};
+use quorate_board::{Notice, approvals::Rule, freeze::Target};
 use quorate_recovery::BackupOrder;
 use quorate_types::{Action, Grantee, Hash};
 
@@ -55,7 +58,8 @@ pub struct Item {
     /// The number of times that the plan awaits an effect before it.
     pub stage: u8,
     pub decision: Decision,
-    /// Why it is not proposed: its like cools off already, or it needs something that does.
+    /// Why it is not proposed: its like cools off already, it needs something that does, or a
+    /// restriction goes first.
     pub withheld: Option<Progress>,
 }
 
@@ -70,9 +74,10 @@ pub fn plan(snapshot: &Snapshot, desired: &Desired) -> Result<Plan, Refusal> {
     plan.remarks.extend(snapshot.doubts.iter().cloned().map(Remark::Doubt));
     plan.remarks.extend_from_slice(&desired.remarks);
     plan.remarks.append(&mut planner.remarks);
+    let overtaken = planner.overtake();
     plan.items = planner.into_items()?;
-    plan.withhold_what_waits(snapshot, desired);
-    plan.note_undoing(snapshot);
+    plan.withhold_what_waits(snapshot, desired, &overtaken);
+    plan.note_undoing(snapshot, desired);
     plan.note_unlisted(snapshot, desired);
     Ok(plan)
 }
@@ -93,6 +98,18 @@ impl Plan {
     #[must_use]
     pub fn restricts(&self) -> bool {
         self.proposed().any(Item::restricts)
+    }
+
+    /// Returns a client or key that the proposal restricts, and that one operator can freeze meanwhile.
+    #[must_use]
+    pub fn stopgap(&self, snapshot: &Snapshot) -> Option<Target> {
+        let restrictions = steps(self.proposed().filter(|item| item.restricts()));
+        let changes = predict(snapshot, &restrictions).events.into_iter().map(|event| event.change);
+        changes.filter(|change| change.direction.withdraws()).find_map(|loss| match loss.subject {
+            diff::Subject::Client(client) => Some(Target::Client(client)),
+            diff::Subject::Grant(key, _) | diff::Subject::State(key) => Some(Target::Key(key)),
+            _ => None,
+        })
     }
 }
 
@@ -154,6 +171,10 @@ impl<'a> Planner<'a> {
         let (mut state, mut items) = (self.snapshot.clone(), Vec::new());
         for (phase, subject, intent) in self.intents {
             let decision = match intent {
+                Intent::Order(Action::SetGroup(mut group)) => {
+                    approvals::keep_supervised(&mut group, self.snapshot, self.desired);
+                    state.draft(Action::SetGroup(group))
+                }
                 Intent::Order(action) => state.draft(action),
                 Intent::Notice(notice) => state.decide(Content::Notice(notice)),
                 Intent::Replacement(mut rule) => {

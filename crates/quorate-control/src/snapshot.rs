@@ -43,6 +43,8 @@ pub struct Snapshot {
     pub keys: Known<BTreeMap<KeyName, Key>>,
     /// The keys that were read one by one, where `keys` is out of scope.
     pub single_keys: BTreeMap<KeyName, Key>,
+    /// Those names of a file that are reserved for keys which a recovery has lost.
+    pub lost: BTreeSet<KeyName>,
     /// The grants and state of each of `keys`, the members of each of `groups`, and whatever else the
     /// scope named.
     pub settings: BTreeMap<Revised, Setting>,
@@ -88,6 +90,7 @@ impl Snapshot {
             groups: Err(Unknown::OutOfScope),
             keys: Err(Unknown::OutOfScope),
             single_keys: BTreeMap::new(),
+            lost: BTreeSet::new(),
             settings: BTreeMap::new(),
             rules: Err(Unknown::OutOfScope),
             approvals: Err(Unknown::OutOfScope),

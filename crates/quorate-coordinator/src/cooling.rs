@@ -1,21 +1,27 @@
-//! Submits the orders whose cooling-off is over, and follows no roster that still waits.
+//! Submits the orders whose cooling-off is over, and follows no roster that still waits or
+//! that renews a suspect machine.
 //!
 //! This is a convenience: each node decides for itself whether an order has waited.
 
-use crate::{catch_up::CatchUp, ceremony::progress::Reporter, execution::Executor, timing};
+use crate::{
+    catch_up::CatchUp, ceremony::progress::Reporter, clock, custody::CustodyWatch,
+    execution::Executor, timing,
+};
 use futures_util::future::join_all;
 use quorate_board::{
     Notice, Section,
     call::{Call, Query},
     cooling::{Announcement, MUST_WAIT, Stage, announced_order},
+    renewal::{is_declared, succession},
 };
 use quorate_quorum::{
     board::{Reading, parse},
     cooling::{Course, courses, waits},
+    renewal::check_machine,
 };
 use quorate_recovery::{Paper, SignedDecree};
 use quorate_rpc::{Deadline, Fault, FaultKind};
-use quorate_types::{Format, Hash, NodeIndex, Terms, VerifiedOrder, history::Topic};
+use quorate_types::{Cluster, Format, Hash, NodeIndex, Terms, VerifiedOrder, history::Topic};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -233,6 +239,28 @@ pub(crate) async fn check_roster(catch_up: &CatchUp, roster: &Hash) -> Result<()
     Err(Fault::new(FaultKind::FailedPrecondition, text))
 }
 
+/// Refuses a renewal whose machine has come into doubt, whichever program submits it.
+pub(crate) async fn check_renewal(
+    catch_up: &CatchUp,
+    custody: &CustodyWatch,
+    next: &Cluster,
+) -> Result<(), Fault> {
+    let (cluster, none) = (catch_up.nodes.cluster(), Reading::default());
+    if succession(cluster.roster(), next.roster()).is_none() {
+        return Ok(());
+    }
+    // Side by side, so that a silent node delays the roster only once.
+    let (inbox, freezes, canaries) = tokio::join!(
+        read_within(catch_up, Section::Inbox, &none, timing::AUDIT_TIMEOUT),
+        read_within(catch_up, Section::Freezes, &none, timing::AUDIT_TIMEOUT),
+        custody.exchange_canaries(Vec::new()),
+    );
+    if !is_declared(&inbox.sheet(), next.roster_hash()) {
+        return Ok(());
+    }
+    check_machine([cluster.roster(), next.roster()], &freezes, &canaries, clock::now())
+}
+
 /// Reads a section afresh, since stages change with time. `None` if it was empty seconds ago.
 async fn read(catch_up: &CatchUp, section: Section) -> Option<Reading> {
     let last = catch_up.board.reading(section).filter(|last| !last.postings.is_empty())?;
@@ -240,10 +268,19 @@ async fn read(catch_up: &CatchUp, section: Section) -> Option<Reading> {
 }
 
 async fn read_now(catch_up: &CatchUp, section: Section, last: &Reading) -> Reading {
+    read_within(catch_up, section, last, timing::BOARD_DIGEST_TIMEOUT).await
+}
+
+async fn read_within(
+    catch_up: &CatchUp,
+    section: Section,
+    last: &Reading,
+    limit: Duration,
+) -> Reading {
     let nonce = Query::marked_nonce(rand::random());
     let query = Query { nonce, section, only: None, viewer: None };
     let ask = |node, call: Call| async move {
-        let deadline = Deadline::after(timing::BOARD_DIGEST_TIMEOUT);
+        let deadline = Deadline::after(limit);
         parse(&catch_up.nodes.pool.call_board(node, call.to_bytes(), deadline).await?)
     };
     Reading::read(&catch_up.nodes.cluster(), &query, last, ask).await

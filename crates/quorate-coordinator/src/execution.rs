@@ -82,6 +82,12 @@ impl Executor {
             self.reservations.release(order);
             return Err(delivery.most_useful_fault());
         }
+        if let Some(fault) = delivery.outvoted().filter(|_| order.create_key().is_some()) {
+            // The nodes that took it have missed its rival, and their catch-up drops a retry.
+            self.reservations.release(order);
+            self.nodes.away().extend(&delivery.applied);
+            return Err(fault.clone());
+        }
         delivery.check_no_wait(order)?;
         self.backups.note_order();
         if order.rotation().is_some() {
@@ -268,6 +274,11 @@ impl Delivery {
             _ => false,
         });
         lagging.map(|(node, _)| *node).collect()
+    }
+
+    /// Returns the refusal of most nodes, if they hold another order in this one's place.
+    fn outvoted(&self) -> Option<&Fault> {
+        self.failed.values().filter(|f| f.kind == FaultKind::AlreadyExists).nth(self.asked() / 2)
     }
 
     /// Fails if some nodes hold another order of the same revision. Two operators have then acted

@@ -4,27 +4,25 @@
 use crate::{
     home::{
         config::{Config, FILE},
-        founding::name_founders,
         init::{CARD, Init, init},
         start::{read, read_key},
     },
     rooms::Rooms,
 };
-use quorate_host::{ask, durable};
+use quorate_host::new_home;
 use quorate_rpc::{
     Server, everywhere,
-    room::{Room, topic},
+    room::{Enrolment, Room, topic},
 };
 use quorate_types::{
-    ClusterBundle, CoordinatorCard, Endpoint, Format,
+    CoordinatorCard, Endpoint, Format, Roster,
     armor::{self, Title},
-    cluster_bundle,
-    invitation::{Guest, Invitation, Occasion, code, is_code},
+    invitation::{Guest, Invitation, code},
 };
 use std::{
     error::Error,
+    io::ErrorKind,
     net::{Ipv4Addr, SocketAddr},
-    os::unix::fs::MetadataExt,
     path::Path,
 };
 
@@ -34,71 +32,51 @@ use std::{
 /// Fails if the invitation is another party's, the home is in use, or the code is not confirmed.
 pub async fn join(
     home: &Path,
-    mut invitation: Invitation,
+    invitation: Invitation,
     listen: Option<SocketAddr>,
 ) -> Result<(), Box<dyn Error>> {
     let Guest::Coordinator(name, endpoint) = invitation.guest.clone() else {
         return Err(invitation.guest.elsewhere().into());
     };
-    // The service could not read root's files, and systemd hands over only a folder that is root's itself.
-    if rustix::process::geteuid().is_root() && home.metadata().is_ok_and(|found| found.uid() != 0) {
-        let advice = "such as with sudo -u quorate-coordinator quorate-coordinator join";
-        return Err(
-            format!("{} is not root's: run this as its owner, {advice}", home.display()).into()
-        );
-    }
+    new_home::become_owner(home, "quorate-coordinator")?;
     println!("This machine is {}.", invitation.guest);
-    if !home.join(FILE).exists() {
-        let listen = listen.unwrap_or_else(|| everywhere(endpoint.as_str(), endpoint.port()));
-        init(home, &Init { name: name.clone(), endpoint: endpoint.clone(), listen })?;
-    }
+    let listen = listen.unwrap_or_else(|| everywhere(endpoint.as_str(), endpoint.port()));
+    let options = Init { name: name.clone(), endpoint: endpoint.clone(), listen };
+    new_home::create(home, &["tls.key", FILE, CARD], || init(home, &options))??;
     let (config, host) = (Config::read(home)?, invitation.host);
     let card: CoordinatorCard = armor::read(Title::COORDINATOR, &read(&home.join(CARD))?)?;
     if (&card.entry.name, &card.entry.endpoint) != (&name, &endpoint) {
         return Err(format!("{} is the home of another coordinator", home.display()).into());
     }
-    let mut relay = None;
-    if invitation.relay == endpoint {
+    let enrolment = Enrolment::open(&invitation, home, config.roster.clone())?;
+    let (mut relay, mut entrance) = (None, invitation.clone());
+    let listener = match (invitation.relay == endpoint).then(|| quorate_rpc::listen(config.listen))
+    {
+        // The service has been started, and relays in this command's place.
+        Some(Err(error)) if error.kind() == ErrorKind::AddrInUse && enrolment.is_repeated() => None,
+        other => other
+            .transpose()
+            .map_err(|error| format!("cannot listen on {}: {error}", config.listen))?,
+    };
+    if let Some(listener) = listener {
         let port = Rooms::new(move |key| *key == host)
             .add_to(Server::builder(&read_key(&config.tls_key)?)?);
-        let listener = quorate_rpc::listen(config.listen)
-            .map_err(|error| format!("cannot listen on {}: {error}", config.listen))?;
         let server = relay.insert(port.serve(listener, std::future::pending())?);
         // A machine cannot always reach itself under its public name.
         let mut own = server.local_addr();
         if own.ip().is_unspecified() {
             own.set_ip(Ipv4Addr::LOCALHOST.into());
         }
-        invitation.relay = Endpoint::new(own.to_string())?;
+        entrance.relay = Endpoint::new(own.to_string())?;
         println!("It is the relay: keep this command running until it ends.");
     }
-    let mut room = Room::enter(&invitation)?;
+    let mut room = Room::enter(&entrance)?;
     room.send(topic::CARD, card.to_bytes());
     println!("code {}: read it to every operator", code(&card.to_bytes()));
-    let text = room.letter(host, topic::ROSTER).await?;
-    let bundle = ClusterBundle::from_text(&String::from_utf8_lossy(&text))?;
-    let cluster = quorate_types::Cluster::from_genesis(&bundle.rosters.0)?;
-    if !cluster.roster().coordinators.contains(&card.entry) || !cluster.roster().is_operator(&host)
-    {
-        return Err(
-            "the roster has another card in this coordinator's place: tell the operators".into()
-        );
-    }
-    let (cluster_name, expected) =
-        (&cluster.roster().cluster, code(cluster.fingerprint().as_bytes()));
-    let question = format!("Code of cluster {cluster_name}, as an operator reads it to you");
-    // The relay must serve the others while its administrator types.
-    tokio::task::spawn_blocking(move || ask::code(&question, |typed| is_code(typed, &expected)))
-        .await??;
-    let is_founding = invitation.occasion == Occasion::Founding;
-    if is_founding && !home.join(cluster_bundle::FOUNDERS).exists() {
-        name_founders(home, &cluster_bundle::founders_of(&cluster))?;
-    }
-    durable::replace(&config.roster, bundle.rosters.to_text().as_bytes(), 0o644)
-        .map_err(std::io::Error::from)?;
-    room.send(topic::DONE, []);
-    room.wait(&|_| false, |_| Some(())).await?;
-    if let Some(server) = relay {
+    let has_card = |roster: &Roster| roster.coordinators.contains(&card.entry);
+    let (cluster, is_open) = enrolment.complete(&mut room, "coordinator", has_card).await?;
+    let cluster_name = &cluster.roster().cluster;
+    if let Some(server) = relay.filter(|_| is_open) {
         room.letter(host, topic::END).await?;
         server.drain().await;
     }

@@ -24,6 +24,7 @@ use axum::{
     response::Response,
 };
 use http::StatusCode;
+use quorate_issuer::KeyCache;
 use rules::Rules;
 use site::{Route, Site};
 use std::{
@@ -77,7 +78,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
         keys_url: settings.issuer_keys_url.clone(),
         ca_file: settings.issuer_ca_file.clone(),
     });
-    let providers = Providers::open(&door, Path::new(""), providers)?;
+    let providers = Providers::open(&door, Path::new(""), providers, &KeyCache::default())?;
     let issuers = settings.issuer.clone();
     let rules = SecretFile::follow(&settings.rules_file, move |path| Rules::read(path, &issuers))?;
     let listener = settings.listen.bind(Access::Credentials)?;

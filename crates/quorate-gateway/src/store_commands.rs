@@ -38,6 +38,14 @@ enum Command {
 
 pub(crate) fn run(settings: Settings, client: &ClientSettings) -> Result<(), StartError> {
     process::harden().map_err(|error| StartError::io("cannot harden the process", &error))?;
+    let locations = match &settings.command {
+        Command::Create { store } => vec![store],
+        Command::Copy { from, to } => from.iter().chain([to]).collect(),
+    };
+    for warning in locations.into_iter().flat_map(Location::warnings) {
+        // A closed stderr must not stop a backup.
+        let _ = writeln!(io::stderr(), "warning: {warning}");
+    }
     let runtime =
         tokio::runtime::Runtime::new().map_err(|e| StartError::io("cannot start threads", &e))?;
     let report = runtime.block_on(async {

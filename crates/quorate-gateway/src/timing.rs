@@ -37,6 +37,8 @@ pub(crate) const STREAM_STALL: Duration = Duration::from_secs(300);
 /// The time for one call to the old server of a migration. Vault's clients wait 30 s or more, which
 /// leaves time for further servers.
 pub(crate) const OLD_SERVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause between warnings of a key's or a mount's version. They repeat, since data is at stake.
+pub(crate) const VERSION_WARNING: Duration = Duration::from_secs(60);
 /// The time to receive or send one message.
 pub(crate) const KMIP_TRANSFER: Duration = Duration::from_secs(30);
 /// The time in which a caller must finish a message, or accept the response.
@@ -131,6 +133,9 @@ pub(crate) const EXPIRY_NOTICE: time::Duration = time::Duration::days(14);
 pub(crate) const CLIENT_EXPIRY_DIVISOR: u32 = 5;
 /// The pause between two looks at the certificate, and so between two warnings.
 pub(crate) const EXPIRY_CHECK: Duration = Duration::from_secs(3600);
+/// The time after which an unfinished check of a store ends readiness. It leaves room for one
+/// silent connection and a second attempt.
+pub(crate) const STORE_SILENCE: Duration = Duration::from_secs(15);
 /// The pause between two checks of a store, and so the most that its marker lags behind.
 pub(crate) const STORE_CHECK: Duration = Duration::from_secs(1);
 /// The time for which the number of secrets is not counted again.

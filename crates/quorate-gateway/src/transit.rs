@@ -9,6 +9,7 @@ mod batch;
 mod catalog;
 mod cipher;
 mod convergent;
+mod document;
 mod engine;
 mod fields;
 mod form;
@@ -147,11 +148,16 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
 }
 
 /// Keeps a store under watch, and returns a folder's first fault.
-async fn watch(door: &Door, store: &Store) -> Option<StoreError> {
-    let watched = store.clone();
+async fn watch(door: &Door, store: &Store, secrets: Option<&Secrets>) -> Option<StoreError> {
+    let watched = (store.clone(), secrets.map(|secrets| Arc::clone(&secrets.key_check)));
     let check = move || {
-        let store = watched.clone();
-        async move { store.check().await }
+        let watched = watched.clone();
+        async move {
+            match watched {
+                (_, Some(key)) => key.check(None).await,
+                (store, None) => store.check().await,
+            }
+        }
     };
     door.watch_store(store, check).await.err()
 }
@@ -182,10 +188,10 @@ async fn open_stores(
             ));
         }
     };
-    if let Some(error @ StoreError::Uncreated(_)) = watch(door, &store).await {
+    let secrets = key.map(|key| Secrets::new(door, store.clone(), key)).transpose()?;
+    if let Some(error @ StoreError::Uncreated(_)) = watch(door, &store, secrets.as_ref()).await {
         return Err(StartError::config(error));
     }
-    let secrets = key.map(|key| Secrets::new(door, store.clone(), key)).transpose()?;
     Ok((settings.store.is_some().then_some(store), secrets))
 }
 
@@ -234,11 +240,7 @@ async fn handle(
 
 impl Transit {
     /// Returns the key/value mount that serves a normalized path.
-    async fn find_secrets<'a>(
-        &self,
-        path: &'a str,
-        verb: Verb,
-    ) -> Result<Option<Target<'a>>, Failure> {
+    async fn find_secrets(&self, path: &str, verb: Verb) -> Result<Option<Target>, Failure> {
         match (&self.engine.secrets, path.strip_prefix("v1/")) {
             (Some(secrets), Some(inner)) if !self.engine.serves(path).await? => {
                 secrets.find(inner.strip_prefix(MOUNT_OF).unwrap_or(inner), verb).await
@@ -250,7 +252,7 @@ impl Transit {
     async fn dispatch(
         &self,
         route: Protected<'_>,
-        target: Option<Target<'_>>,
+        target: Option<Target>,
         caller: &Caller,
         peer: &Peer,
         request: Request,
@@ -260,7 +262,8 @@ impl Transit {
             return Err(unsupported("response wrapping is not supported"));
         }
         let (head, body) = request.into_parts();
-        let body = form::parse_body(&head.headers, &read_body(body, MAX_BODY).await?)?;
+        let bytes = read_body(body, MAX_BODY).await?;
+        let body = form::parse_body(&head.headers, &bytes)?;
         let claims = caller.claims();
         let call = Call { head: &head, peer, claims: &claims, fields: Fields::new(&body.0)? };
         if let (Some(secrets), Some(target)) = (&self.engine.secrets, target) {
@@ -277,10 +280,10 @@ impl Transit {
             let operation = [("transit.operation", target.label())];
             let client = self.door.client(peer, claims.iter().copied().chain(operation))?;
             let manager = self.engine.check_manager(&claims);
-            return SecretRequest { secrets, target, call, body: &body.0, client, manager }
-                .perform()
-                .await;
+            let body = form::parse_document(&head.headers, &bytes)?;
+            return SecretRequest { secrets, target, call, body, client, manager }.perform().await;
         }
+        drop(bytes);
         match route {
             Protected::Key(..)
             | Protected::ListKeys

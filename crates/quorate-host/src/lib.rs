@@ -16,6 +16,10 @@ pub mod cores;
 #[doc(hidden)]
 pub mod durable;
 mod log_filter;
+/// Not a stable interface.
+#[cfg(unix)]
+#[doc(hidden)]
+pub mod new_home;
 mod open_files;
 /// Not a stable interface.
 #[doc(hidden)]

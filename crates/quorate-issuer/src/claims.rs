@@ -72,8 +72,22 @@ fn pattern(value: toml::Value) -> Result<String, &'static str> {
     Ok(text)
 }
 
-/// Returns a claim's value as text, or those of its elements.
+/// Returns whether the claim is an address that the token's own issuer calls unverified, so that its
+/// holder may have typed anybody's (OpenID Connect Core 1.0, §5.1). Many providers omit the flag.
+pub fn is_disowned(claims: &Value, claim: &str) -> bool {
+    matches!(claim, "email" | "/email")
+        && texts(claims, "email_verified").iter().any(|flag| flag.eq_ignore_ascii_case("false"))
+}
+
+/// The reason for refusing such an address.
+pub const UNVERIFIED_EMAIL: &str =
+    "the token's `email_verified` is false, so its address names nobody";
+
+/// Returns a claim's value as text, or those of its elements. An unverified address has none.
 pub fn texts(claims: &Value, claim: &str) -> Vec<String> {
+    if is_disowned(claims, claim) {
+        return Vec::new();
+    }
     // Providers disagree on whether `email_verified` or an id is a string.
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),

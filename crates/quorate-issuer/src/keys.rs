@@ -27,7 +27,7 @@ pub(crate) struct KeySet {
 }
 
 /// The place of a key set.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     File(PathBuf),
     Url(String, Web),
@@ -36,10 +36,35 @@ pub(crate) enum Source {
 }
 
 /// The files for calls to a provider. Each call reads them again, since platforms replace them.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Web {
     ca_file: Option<PathBuf>,
     bearer_token_file: Option<PathBuf>,
+}
+
+/// The key sets that a file of settings has named, so that an edit of it drops no fetched key.
+#[derive(Debug, Default)]
+pub struct KeyCache(Mutex<Vec<Arc<KeySet>>>);
+
+impl KeyCache {
+    /// Returns the earlier set of the same issuer and source, or else keeps and returns this one.
+    pub(crate) fn share(&self, new: Arc<KeySet>) -> Arc<KeySet> {
+        // A file has just been read, so its earlier keys need not serve.
+        if matches!(new.source, Source::File(_)) {
+            return new;
+        }
+        let mut sets = sync::lock(&self.0);
+        if let Some(set) =
+            sets.iter().find(|set| set.issuer == new.issuer && set.source == new.source)
+        {
+            return Arc::clone(set);
+        }
+        if sets.len() >= MAX_CACHED {
+            sets.retain(|set| Arc::strong_count(set) > 1);
+        }
+        sets.push(Arc::clone(&new));
+        new
+    }
 }
 
 impl KeySet {
@@ -258,6 +283,8 @@ pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, String> {
 
 /// The size limit of rules, bearer tokens, key sets and discovery documents, in bytes.
 const MAX_FILE: usize = 1024 * 1024;
+/// The number of key sets at which a cache drops those that nothing uses.
+const MAX_CACHED: usize = 256;
 /// The most keys that are tried for a token without a key id, which bounds a stranger's cost.
 const MAX_CANDIDATES: usize = 8;
 /// The time limit for one call to a provider, with its retries. Two must fit into a workload's wait.

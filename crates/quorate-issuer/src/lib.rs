@@ -19,8 +19,8 @@ mod tests;
 mod token;
 mod verifier;
 
-pub use claims::{Condition, require_owner, texts};
-pub use keys::Web;
+pub use claims::{Condition, UNVERIFIED_EMAIL, is_disowned, require_owner, texts};
+pub use keys::{KeyCache, Web};
 pub use quorate_rpc::web::WebTarget;
 pub use rules::{Rules, RulesError};
 pub use service::Issuer;

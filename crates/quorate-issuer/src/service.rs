@@ -1,7 +1,7 @@
 //! The exchange of a token for statements, and the port that offers it.
 
 use crate::{
-    claims::texts,
+    claims::{is_disowned, texts},
     rules::{Rule, Rules},
     token::{self, MAX_TOKEN, Refusal, Verified},
 };
@@ -151,7 +151,8 @@ fn differing_claim<'a>(rule: &'a Rule, claims: &Value) -> Option<&'a str> {
     if !texts(claims, "aud").contains(&rule.audience) {
         return Some("aud");
     }
-    rule.conditions.iter().find(|condition| !condition.holds(claims)).map(|c| c.claim.as_str())
+    let unmet = rule.conditions.iter().find(|condition| !condition.holds(claims))?;
+    Some(if is_disowned(claims, &unmet.claim) { "email_verified" } else { &unmet.claim })
 }
 
 /// Makes a name for the nodes' logs from a claim. It is a label, and grants nothing.

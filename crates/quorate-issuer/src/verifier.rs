@@ -1,7 +1,7 @@
 //! The check of one provider's tokens, for programs that have rules of their own.
 
 use crate::{
-    keys::{KeySet, Source, Web},
+    keys::{KeyCache, KeySet, Source, Web},
     token::{self, Refusal},
 };
 use quorate_types::Millis;
@@ -25,6 +25,12 @@ impl Verifier {
     ) -> Result<Self, String> {
         let keys = Arc::new(KeySet::new(&issuer, Source::new(keys_file, keys_url, web)?)?);
         Ok(Self { issuer, keys })
+    }
+
+    /// Shares the fetched keys with earlier verifiers of the same issuer and source.
+    #[must_use]
+    pub fn with_cache(self, cache: &KeyCache) -> Self {
+        Self { keys: cache.share(self.keys), ..self }
     }
 
     /// Returns the `iss` of the provider's tokens.

@@ -203,6 +203,7 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
             authority::hybrid::check_step(local, &item.subject, &item.request, &state)
                 .and_then(|()| authority::modulus::check_step(local, &item.request, &state))
                 .and_then(|()| authority::moves::check_step(local, &item.request, &state))
+                .and_then(|()| authority::moves::check_sequel(local, &item.request, &state))
                 .and_then(|()| check_owner(local, &item.request, &state))
                 .and_then(|()| check_mandate(core, &item.request, &state))
                 .and_then(|()| check_halts(core, &item.request, &state))

@@ -1,24 +1,24 @@
 //! `quorate-node join`: the administrator's part of a founding, a renewal or a recovery, through a relay.
 
 mod recovery;
+mod replacement;
 
 use crate::{CONFIG, Failure, absolute};
 use clap::Args;
 use quorate_board::sequel;
-use quorate_host::{ask, durable};
+use quorate_host::{durable, new_home};
 use quorate_node::{
-    Config, InitOptions, KekSource, config, founding::name_founders, init, kek_command::KekCommand,
-    succession::Succession,
+    Config, InitOptions, KekSource, config, init, kek_command::KekCommand, succession::Succession,
 };
 use quorate_rpc::{
     listen_address,
-    room::{Room, now, topic},
+    room::{Enrolment, Room, now, topic},
 };
 use quorate_types::{
-    ClusterBundle, Format, NodeCard,
+    Format, NodeCard, Roster,
     armor::{self, Title},
     cluster_bundle,
-    invitation::{Guest, Invitation, Occasion, Site, code, is_code},
+    invitation::{Guest, Invitation, Occasion, Site, code},
 };
 use std::{
     fs,
@@ -30,6 +30,8 @@ use std::{
 
 /// The key file of the shipped unit. It lies outside the home, so a snapshot of the data lacks it.
 const KEK_FILE: &str = "/etc/quorate/kek";
+/// The folder that the package creates for the archive.
+const ARCHIVE: &str = "/var/lib/quorate-archive";
 
 #[derive(Args)]
 pub(super) struct JoinArgs {
@@ -55,7 +57,8 @@ pub(super) struct JoinArgs {
     /// The address on which to serve metrics over plain HTTP.
     #[arg(long, value_parser = listen_address)]
     metrics_listen: Option<SocketAddr>,
-    /// Copies the audit log into this folder, which should be on other storage.
+    /// Copies the audit log into this folder, which should be on other storage. Default:
+    /// /var/lib/quorate-archive, if that belongs to the node's user.
     #[arg(long, value_name = "DIR")]
     archive: Option<PathBuf>,
     /// In a recovery: a snapshot of the old home, beside what the home itself still has (repeat).
@@ -68,7 +71,9 @@ pub(super) fn run(args: &JoinArgs) -> Result<ExitCode, Failure> {
     let Guest::Node(site) = &invitation.guest else {
         return Err(Failure::config(invitation.guest.elsewhere()));
     };
-    [&args.home].into_iter().chain(&args.archive).try_for_each(|folder| refuse_root(folder))?;
+    for folder in [&args.home].into_iter().chain(&args.archive) {
+        new_home::become_owner(folder, "quorate-node").map_err(Failure::config)?;
+    }
     println!("This machine is {}.", invitation.guest);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(Failure::config)?.block_on(async {
@@ -76,24 +81,11 @@ pub(super) fn run(args: &JoinArgs) -> Result<ExitCode, Failure> {
         match invitation.occasion {
             Occasion::Founding => found(args, &invitation, site, room).await,
             Occasion::Renewal => renew(&args.home, &invitation, room).await,
+            Occasion::Replacement => replacement::join(args, &invitation, site, room).await,
             Occasion::Recovery => recovery::join(args, &invitation, site, room).await,
         }
     })?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Refuses root in another user's folder. The node could not read root's files, and systemd hands over
-/// only a folder that is root's itself.
-fn refuse_root(folder: &Path) -> Result<(), Failure> {
-    let is_of_user = fs::metadata(folder).is_ok_and(|found| found.uid() != 0);
-    if is_of_user && rustix::process::geteuid().is_root() {
-        return Err(Failure::config(format!(
-            "{} is not root's: run this as its owner, such as with sudo -u quorate-node \
-             quorate-node join",
-            folder.display()
-        )));
-    }
-    Ok(())
 }
 
 async fn found(
@@ -102,28 +94,17 @@ async fn found(
     site: &Site,
     room: &mut Room,
 ) -> Result<(), Failure> {
-    let (home, card) = (&args.home, first_card(args, site)?);
+    let home = &args.home;
+    let enrolment = Enrolment::open(invitation, home, home.join(cluster_bundle::FILE))
+        .map_err(Failure::config)?;
+    let card =
+        if enrolment.is_repeated() { own_card(home, site)? } else { first_card(args, site)? };
     args.write_archive(home)?;
     room.send(topic::CARD, card.to_bytes());
     println!("code {}: read it to every operator", code(&card.to_bytes()));
-    let text = room.letter(invitation.host, topic::ROSTER).await.map_err(failed)?;
-    let bundle = ClusterBundle::from_text(&String::from_utf8_lossy(&text)).map_err(failed)?;
-    let cluster = bundle.cluster(&[invitation.host]).map_err(failed)?;
-    if !cluster.roster().nodes.contains(&card.entry) {
-        return Err(failed("the roster has another card in this node's place: tell the operators"));
-    }
-    let (name, expected) = (&cluster.roster().cluster, code(cluster.fingerprint().as_bytes()));
-    let question = format!("Code of cluster {name}, as an operator reads it to you");
-    ask::code(&question, |typed| is_code(typed, &expected)).map_err(failed)?;
-    if !home.join(cluster_bundle::FOUNDERS).exists() {
-        name_founders(home, &cluster_bundle::founders_of(&cluster)).map_err(Failure::config)?;
-    }
-    let path = home.join(cluster_bundle::FILE);
-    durable::replace(&path, bundle.to_text().as_bytes(), 0o644)
-        .map_err(std::io::Error::from)
-        .map_err(failed)?;
-    room.send(topic::DONE, []);
-    room.wait(&|_| false, |_| Some(())).await.map_err(failed)?;
+    let has_card = |roster: &Roster| roster.nodes.contains(&card.entry);
+    let (cluster, _) = enrolment.complete(room, "node", has_card).await.map_err(failed)?;
+    let name = &cluster.roster().cluster;
     println!(
         "This node belongs to {name}. Start it; with systemd: systemctl enable --now quorate-node"
     );
@@ -133,7 +114,7 @@ async fn found(
 /// Creates the home, or continues with the one that an interrupted run has created.
 fn first_card(args: &JoinArgs, site: &Site) -> Result<NodeCard, Failure> {
     let home = &args.home;
-    if !home.join(config::FILE).exists() {
+    let create = || {
         let Site { index, name, endpoint, provider, home: seat, location } = site.clone();
         let options = InitOptions {
             index,
@@ -142,19 +123,27 @@ fn first_card(args: &JoinArgs, site: &Site) -> Result<NodeCard, Failure> {
             kek: args.kek()?.unwrap_or_else(|| KekSource::File(KEK_FILE.into())),
             ..InitOptions::new(home, name, endpoint, provider, seat, location)
         };
-        return init(&options).map_err(Failure::config);
+        init(&options).map_err(Failure::config)
+    };
+    new_home::create(home, &["identity.key", config::FILE, init::CARD], create)
+        .map_err(|error| Failure::config(format!("{}: {error}", home.display())))??;
+    if Config::load(home).map_err(Failure::from_config)?.store.exists() {
+        return Err(home_is_taken(home));
     }
-    let config = Config::load(home).map_err(Failure::from_config)?;
+    own_card(home, site)
+}
+
+fn own_card(home: &Path, site: &Site) -> Result<NodeCard, Failure> {
     let text = fs::read_to_string(home.join(init::CARD)).unwrap_or_default();
     let card = armor::read::<NodeCard>(Title::NODE, &text).ok();
-    card.filter(|card| Site::from(&card.entry) == *site && !config.store.exists()).ok_or_else(
-        || {
-            Failure::config(format!(
-                "{} is the home of another node, or of one that has run",
-                home.display()
-            ))
-        },
-    )
+    card.filter(|card| Site::from(&card.entry) == *site).ok_or_else(|| home_is_taken(home))
+}
+
+fn home_is_taken(home: &Path) -> Failure {
+    Failure::config(format!(
+        "{} is the home of another node, or of one that has run",
+        home.display()
+    ))
 }
 
 async fn renew(home: &Path, invitation: &Invitation, room: &mut Room) -> Result<(), Failure> {
@@ -168,7 +157,7 @@ async fn renew(home: &Path, invitation: &Invitation, room: &mut Room) -> Result<
         )));
     }
     room.send(topic::CARD, card.to_bytes());
-    println!("code {}: read it to every signer", sequel::code(&card.entry.identity));
+    println!("code {}: read it to every signer", sequel::long_code(&card.entry.identity));
     room.letter(invitation.host, &topic::received(&card.entry.name)).await.map_err(failed)?;
     println!(
         "The node switches when the roster arrives. Once the keys have moved: quorate-node erase-former"
@@ -192,9 +181,21 @@ impl JoinArgs {
         })
     }
 
+    fn archive(&self) -> Option<&Path> {
+        let user = rustix::process::geteuid().as_raw();
+        let is_own = fs::metadata(ARCHIVE).is_ok_and(|found| found.uid() == user);
+        self.archive.as_deref().or(is_own.then_some(Path::new(ARCHIVE)))
+    }
+
     /// Gives each identity a folder of its own in the archive, since each begins a new log.
     fn write_archive(&self, home: &Path) -> Result<(), Failure> {
-        let Some(folder) = &self.archive else { return Ok(()) };
+        if self.archive.is_none() && home.join("archive.toml").exists() {
+            return Ok(());
+        }
+        let Some(folder) = self.archive() else {
+            eprintln!("warning: without --archive DIR, the audit log is lost with this disk");
+            return Ok(());
+        };
         let text = fs::read_to_string(home.join(init::CARD)).map_err(Failure::config)?;
         let card: NodeCard = armor::read(Title::NODE, &text).map_err(Failure::config)?;
         let own = format!("{}-{}", card.entry.name, &card.entry.identity.to_string()[..8]);

@@ -252,7 +252,8 @@ const CONFIG: u8 = 78;
 
 fn main() -> ExitCode {
     quorate_host::version::set_commit(quorate_commit::commit!());
-    let cli = match Cli::try_parse() {
+    let arguments = quorate_types::invitation::join_arguments(std::env::args_os());
+    let cli = match Cli::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {
             // clap returns help and version as errors too, but prints them to stdout.

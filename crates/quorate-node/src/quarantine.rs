@@ -242,7 +242,7 @@ pub(crate) fn describe(local: &Local, status: &QuarantineStatus) -> String {
     };
     format!(
         "in quarantine for good: {cause}: {}. Do not use it any more: quorate cluster replace {} \
-         (if too few nodes serve for that, keep this disk: quorate-node recovery prepare)",
+         --invite (if too few nodes serve for that, keep this disk: quorate-node recovery prepare)",
         shortfall(&behind.here, &behind.seen, &by),
         local.index(),
     )

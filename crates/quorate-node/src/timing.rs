@@ -118,6 +118,10 @@ pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 pub(crate) const UPLOAD_POLL: Duration = Duration::from_millis(20);
 /// The pause between checks for the cluster's bundle, short because its administrator is waiting.
 pub(crate) const BUNDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between a replacement's questions for its roster. Its operators wait for half a minute.
+pub(crate) const ROSTER_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The time for one of those questions, after which the next coordinator is asked.
+pub(crate) const ROSTER_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 // Repairs
 

@@ -278,6 +278,25 @@ impl Reading {
         Sheet(held.collect())
     }
 
+    /// Returns the nodes that gave no list, or whose postings did not all arrive. The connection can
+    /// break between the two.
+    #[must_use]
+    pub fn unheard(&self) -> BTreeSet<NodeIndex> {
+        let cut_off = self.withheld.iter().flat_map(|hash| self.holders(*hash));
+        cut_off.map(|(node, _)| node).chain(self.silent.keys().copied()).collect()
+    }
+
+    /// Refuses a reading from which the absence of a posting cannot be concluded.
+    ///
+    /// # Errors
+    /// `Unavailable` if most nodes are [unheard](Self::unheard).
+    pub fn require_half(&self) -> Result<(), Fault> {
+        if 2 * self.unheard().len() > self.by.len() + self.silent.len() && !self.is_unknown() {
+            return Err(Fault::unavailable("too few nodes show all their records; try again"));
+        }
+        Ok(())
+    }
+
     /// Returns whether no node answered because they, or the coordinators, know no board.
     #[must_use]
     pub fn is_unknown(&self) -> bool {

@@ -40,6 +40,9 @@ mod pool;
 pub mod reads;
 #[doc(hidden)]
 pub mod recovery;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod renewal;
 pub mod share_audit;
 mod timing;
 

@@ -286,8 +286,7 @@ impl Target {
         match self {
             Self::File(mut writer) => writer.finish(needs, tagger),
             Self::Folder { folder, _lock } => {
-                // One flush for all files takes a fraction of one for each.
-                rustix::fs::sync();
+                folder.flush()?;
                 folder.write_head(head)
             }
             Self::Database { mut connection, mut page } => {

@@ -6,6 +6,7 @@
 
 mod address;
 mod connect;
+mod url;
 
 pub(crate) use address::Address;
 
@@ -15,13 +16,16 @@ use crate::{
     record::{Change, Kind, MAX_REVISION, Query, Record, Snapshot},
     timing::{DATABASE_SILENCE, IDLE_TURN, LOCK_WAIT},
 };
-use connect::{Connector, STANDBY};
+use connect::{Connector, ROLE, Role};
 use deadpool::managed::{Object, Pool, PoolError};
-use futures_util::TryStreamExt;
-use std::{pin::pin, sync::Arc};
-use tokio::time::timeout;
+use futures_util::{FutureExt, TryStreamExt, future::join3};
+use std::{pin::pin, sync::Arc, time::Duration};
+use tokio::{
+    runtime::Handle,
+    time::{Instant, timeout, timeout_at},
+};
 use tokio_postgres::{
-    Row,
+    Client, Row,
     error::SqlState,
     types::{ToSql, Type},
 };
@@ -30,14 +34,26 @@ use tokio_postgres::{
 pub(crate) struct Database {
     pool: Pool<Connector>,
     place: Arc<str>,
+    /// The wait for a connection, which leaves each server its own time limit.
+    patience: Duration,
 }
 
-/// A connection. If it is dropped in a statement or a transaction, it is closed, which rolls back.
+/// A connection. If it is dropped in a transaction, that is rolled back.
 pub(crate) struct Connection {
     link: Option<Object<Connector>>,
     place: Arc<str>,
-    is_busy: bool,
+    /// The start of a statement that has not succeeded yet.
+    busy_since: Option<Instant>,
     is_in_transaction: bool,
+}
+
+/// What the server itself ends after [`LOCK_WAIT`]. It does not notice that a client has left, so
+/// without a limit it would keep a connection for each waiter that has given up.
+#[derive(Clone, Copy)]
+enum Limit {
+    /// Only waits for locks, because the answer may be long.
+    Locks,
+    Statements,
 }
 
 type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
@@ -48,8 +64,10 @@ impl Database {
         let address = Address::parse(url)?;
         address.load()?;
         let place = address.to_string().into();
-        let pool = Pool::builder(Connector(address)).max_size(MAX_CONNECTIONS).build();
-        Ok(Self { pool: pool.expect("it has no timeouts"), place })
+        let limits = address.servers.iter().map(|_| address.connect_timeout);
+        let patience = limits.fold(DATABASE_SILENCE, Duration::saturating_add);
+        let pool = Pool::builder(Connector::new(address)).max_size(MAX_CONNECTIONS).build();
+        Ok(Self { pool: pool.expect("it has no timeouts"), place, patience })
     }
 
     /// Reads outside a transaction. A firewall may have cut all idle connections, so a failure
@@ -65,13 +83,13 @@ impl Database {
 
     pub(crate) async fn connect(&self) -> Result<Connection, Error> {
         let place = Arc::clone(&self.place);
-        let link = match timeout(DATABASE_SILENCE, self.pool.get()).await {
+        let link = match timeout(self.patience, self.pool.get()).await {
             Ok(Ok(link)) => link,
             Ok(Err(PoolError::Backend(error))) => return Err(error),
             Ok(Err(error)) => return Err(Error::Away(format!("{place}: {error}"))),
-            Err(_) => return Err(silent(&place)),
+            Err(_) => return Err(silent(&place, self.patience)),
         };
-        Ok(Connection { link: Some(link), place, is_busy: false, is_in_transaction: false })
+        Ok(Connection { link: Some(link), place, busy_since: None, is_in_transaction: false })
     }
 }
 
@@ -80,18 +98,20 @@ impl Connection {
     pub(crate) async fn read(&mut self, query: Query<'_>) -> Result<Snapshot, Error> {
         match query {
             Query::Named(names) => {
-                self.select(ALL, "name = ANY($1)", &[(&names, Type::TEXT_ARRAY)]).await
+                self.select(ALL, "name = ANY($1)", &[(&names, Type::TEXT_ARRAY)], Limit::Statements)
+                    .await
             }
             Query::Since(kind, since) => {
                 let since = since.map_or(-1, u64::cast_signed);
                 let parameters: Parameters<'_> =
                     &[(&kind.as_str(), Type::TEXT), (&since, Type::INT8)];
-                self.select(ALL, "kind = $1 AND revision > $2", parameters).await
+                self.select(ALL, "kind = $1 AND revision > $2", parameters, Limit::Locks).await
             }
             Query::Names(kind, prefix) => {
                 let parameters: Parameters<'_> =
                     &[(&kind.as_str(), Type::TEXT), (&prefix, Type::TEXT)];
-                self.select(BARE, "kind = $1 AND starts_with(name, $2)", parameters).await
+                self.select(BARE, "kind = $1 AND starts_with(name, $2)", parameters, Limit::Locks)
+                    .await
             }
         }
     }
@@ -99,21 +119,20 @@ impl Connection {
     /// Returns the next records in the order of their names.
     pub(crate) async fn page(&mut self, after: &str) -> Result<Snapshot, Error> {
         let condition = format!("name > $1 AND name <> '{HEAD}' ORDER BY name LIMIT {PAGE}");
-        self.select(ALL, &condition, &[(&after, Type::TEXT)]).await
+        self.select(ALL, &condition, &[(&after, Type::TEXT)], Limit::Locks).await
     }
 
     /// Begins a transaction whose reads all see one state.
     pub(crate) async fn begin_snapshot(&mut self) -> Result<(), Error> {
-        self.begin("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await
+        self.is_in_transaction = true;
+        self.execute(&Limit::Locks.begin("REPEATABLE READ READ ONLY")).await
     }
 
     /// Begins a transaction once all earlier writers have ended.
     pub(crate) async fn begin_turn(&mut self) -> Result<(), Error> {
-        // Without a limit of its own, the server would keep each waiter that has given up.
-        let (idle, wait) = (IDLE_TURN.as_millis(), LOCK_WAIT.as_millis());
+        let idle = IDLE_TURN.as_millis();
         self.begin(&format!(
-            "{BEGIN}; SET LOCAL idle_in_transaction_session_timeout = {idle};
-             SET LOCAL lock_timeout = {wait};
+            "SET LOCAL idle_in_transaction_session_timeout = {idle};
              SELECT FROM quorate_records WHERE name = '{HEAD}' FOR UPDATE"
         ))
         .await
@@ -122,7 +141,7 @@ impl Connection {
     /// Begins a transaction that makes the table. Returns false if that has rows.
     pub(crate) async fn begin_creation(&mut self) -> Result<bool, Error> {
         // Two replicas may start at once, and `IF NOT EXISTS` does not stand that.
-        self.begin(&format!("{BEGIN}; SELECT pg_advisory_xact_lock({LOCKS}, 0)")).await?;
+        self.begin(&format!("SELECT pg_advisory_xact_lock({LOCKS}, 0)")).await?;
         // An administrator may have made the table for a role that can make none.
         if self.query("SELECT WHERE to_regclass('quorate_records') IS NULL", &[]).await?.len() == 1
         {
@@ -131,10 +150,10 @@ impl Connection {
         Ok(self.query("SELECT FROM quorate_records LIMIT 1", &[]).await?.is_empty())
     }
 
-    /// Takes a lock that lasts as long as this connection, unless another has it.
+    /// Takes a lock that lasts as long as this transaction, unless another has it.
     pub(crate) async fn try_hold(&mut self, name: &str) -> Result<bool, Error> {
         if !self.is_in_transaction {
-            self.begin(BEGIN).await?;
+            self.begin("").await?;
         }
         let statement =
             format!("SELECT WHERE pg_try_advisory_xact_lock({LOCKS} + 1, hashtext($1))");
@@ -187,7 +206,8 @@ impl Connection {
 
     async fn begin(&mut self, statements: &str) -> Result<(), Error> {
         self.is_in_transaction = true;
-        self.execute(statements).await
+        let begin = Limit::Statements.begin("READ COMMITTED");
+        self.execute(&format!("{begin}; {DURABLE}; {statements}")).await
     }
 
     async fn select(
@@ -195,30 +215,32 @@ impl Connection {
         columns: &str,
         condition: &str,
         parameters: Parameters<'_>,
+        limit: Limit,
     ) -> Result<Snapshot, Error> {
         let statement = format!(
-            "SELECT {ALL}, pg_is_in_recovery() FROM quorate_records WHERE name = '{HEAD}'
-             UNION ALL (SELECT {columns}, false FROM quorate_records WHERE {condition})"
+            "SELECT {ROLE}, {ALL} FROM quorate_records WHERE name = '{HEAD}'
+             UNION ALL (SELECT NULL::bool, NULL::bool, {columns} FROM quorate_records WHERE {condition})"
         );
-        let rows = match self.query(&statement, parameters).await {
+        let rows = if self.is_in_transaction {
+            self.query(&statement, parameters).await
+        } else {
+            Box::pin(self.query_alone(&statement, parameters, limit)).await
+        };
+        let rows = match rows {
             // Without a table there is no head, for which the store knows the words.
             Err(Error::Lost(_)) => Vec::new(),
             rows => rows?,
         };
         let mut snapshot = Snapshot::default();
         for row in rows {
-            // A pooler can lead an open connection to another server.
-            if row.try_get(4).unwrap_or(true) {
-                self.is_busy = true;
-                return Err(Error::Away(format!("{}: {STANDBY}", self.place)));
-            }
-            let revision = row.try_get(3).map(i64::cast_unsigned);
-            let columns = (row.try_get(0), row.try_get(1), row.try_get(2), revision);
+            let revision = row.try_get(5).map(i64::cast_unsigned);
+            let columns = (row.try_get(2), row.try_get(3), row.try_get(4), revision);
             let (Ok(name), Ok(value), Ok(tag), Ok(revision @ ..MAX_REVISION)) = columns else {
                 return Err(Error::damaged(&self.place, "a row of quorate_records is malformed"));
             };
             let record = Record { name, value };
             if record.name == HEAD {
+                self.check_role(Role::from_row(&row))?;
                 (snapshot.head, snapshot.revision) = (Some(record.value), revision);
             } else {
                 snapshot.rows.push((record, tag));
@@ -227,37 +249,103 @@ impl Connection {
         Ok(snapshot)
     }
 
+    /// A switchover changes a server's role, and a pooler can lead a connection to another server.
+    fn check_role(&mut self, role: Role) -> Result<(), Error> {
+        let link = self.link.as_mut().expect("only a drop takes it");
+        if std::mem::replace(&mut link.role, role) == role {
+            return Ok(());
+        }
+        Err(Error::Away(format!("{}: {}", self.place, role.describe())))
+    }
+
     async fn query(
         &mut self,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Error> {
-        self.is_busy = true;
-        let (link, place) = (self.link.as_ref().expect("only a drop takes it"), &self.place);
-        let stream = link.client.query_typed_raw(statement, parameters.to_vec());
-        let mut stream = pin!(answer(place, stream).await?);
+        self.busy_since = Some(Instant::now());
+        let rows = self.rows(statement, parameters).await?;
+        self.busy_since = None;
+        Ok(rows)
+    }
+
+    /// Runs a statement in a transaction of its own, in one round trip.
+    async fn query_alone(
+        &mut self,
+        statement: &str,
+        parameters: Parameters<'_>,
+        limit: Limit,
+    ) -> Result<Vec<Row>, Error> {
+        self.busy_since = Some(Instant::now());
+        let begin = limit.begin("READ COMMITTED");
+        let rows = {
+            // The driver sends each request when it is first polled.
+            let mut commit = pin!(self.client().batch_execute("COMMIT"));
+            let (begun, rows, committed) = join3(
+                answer(&self.place, self.client().batch_execute(&begin)),
+                self.rows(statement, parameters),
+                async { commit.as_mut().now_or_never() },
+            )
+            .await;
+            let rows = begun.and(rows)?;
+            if committed.is_none() {
+                answer(&self.place, commit).await?;
+            }
+            rows
+        };
+        self.busy_since = None;
+        Ok(rows)
+    }
+
+    async fn rows(&self, statement: &str, parameters: Parameters<'_>) -> Result<Vec<Row>, Error> {
+        let stream = self.client().query_typed_raw(statement, parameters.to_vec());
+        let mut stream = pin!(answer(&self.place, stream).await?);
         let mut rows = Vec::new();
         // The limit is for each row, since a first read takes the whole store.
-        while let Some(row) = answer(place, stream.try_next()).await? {
+        while let Some(row) = answer(&self.place, stream.try_next()).await? {
             rows.push(row);
         }
-        self.is_busy = false;
         Ok(rows)
     }
 
     async fn execute(&mut self, statements: &str) -> Result<(), Error> {
-        self.is_busy = true;
-        let link = self.link.as_ref().expect("only a drop takes it");
-        answer(&self.place, link.client.batch_execute(statements)).await?;
-        self.is_busy = false;
+        self.busy_since = Some(Instant::now());
+        answer(&self.place, self.client().batch_execute(statements)).await?;
+        self.busy_since = None;
         Ok(())
+    }
+
+    fn client(&self) -> &Client {
+        &self.link.as_ref().expect("only a drop takes it").client
     }
 }
 
 impl Drop for Connection {
+    /// Keeps the place in the pool until the server has ended the work, or has fallen silent.
     fn drop(&mut self) {
-        if self.is_busy || self.is_in_transaction {
-            drop(self.link.take().map(Object::take));
+        let has_work = self.busy_since.is_some() || self.is_in_transaction;
+        let Some(link) = self.link.take().filter(|_| has_work) else { return };
+        let Ok(runtime) = Handle::try_current() else { return drop(Object::take(link)) };
+        let deadline = self.busy_since.unwrap_or_else(Instant::now) + DATABASE_SILENCE;
+        // The server answers in order, also an empty statement.
+        let last = if self.is_in_transaction { "ROLLBACK" } else { "" };
+        runtime.spawn(async move {
+            let ended = timeout_at(deadline, link.client.batch_execute(last)).await;
+            if !matches!(ended, Ok(Ok(()))) {
+                drop(Object::take(link));
+            }
+        });
+    }
+}
+
+impl Limit {
+    /// Returns the statements that begin a transaction with this limit.
+    fn begin(self, isolation: &str) -> String {
+        let wait = LOCK_WAIT.as_millis();
+        let begin = format!("BEGIN ISOLATION LEVEL {isolation}; SET LOCAL lock_timeout = {wait}");
+        match self {
+            Self::Locks => begin,
+            Self::Statements => format!("{begin}; SET LOCAL statement_timeout = {wait}"),
         }
     }
 }
@@ -266,15 +354,17 @@ async fn answer<T>(
     place: &str,
     call: impl Future<Output = Result<T, tokio_postgres::Error>>,
 ) -> Result<T, Error> {
-    timeout(DATABASE_SILENCE, call).await.map_err(|_| silent(place))?.map_err(|error| {
-        let reason = format!("{place}: {}", failed(&error));
-        let is_lost = error.code() == Some(&SqlState::UNDEFINED_TABLE);
-        if is_lost { Error::Lost(reason) } else { Error::Away(reason) }
-    })
+    timeout(DATABASE_SILENCE, call).await.map_err(|_| silent(place, DATABASE_SILENCE))?.map_err(
+        |error| {
+            let reason = format!("{place}: {}", failed(&error));
+            let is_lost = error.code() == Some(&SqlState::UNDEFINED_TABLE);
+            if is_lost { Error::Lost(reason) } else { Error::Away(reason) }
+        },
+    )
 }
 
-fn silent(place: &str) -> Error {
-    Error::Away(format!("{place} has not answered for {} s", DATABASE_SILENCE.as_secs()))
+fn silent(place: &str, wait: Duration) -> Error {
+    Error::Away(format!("{place} has not answered for {} s", wait.as_secs()))
 }
 
 fn failed(error: &tokio_postgres::Error) -> String {
@@ -284,6 +374,10 @@ fn failed(error: &tokio_postgres::Error) -> String {
         (None, Some(cause)) if cause.contains("UnsupportedCertVersion") => {
             "the server's certificate is X.509 version 1: issue it with a subjectAltName".into()
         }
+        (None, Some(cause)) if cause.contains("not valid for any names") => format!(
+            "{error}: {cause}; if its authority serves only this database, say \
+             sslmode=verify-ca&verify_hostname=false"
+        ),
         (None, Some(cause)) => format!("{error}: {cause}"),
         (None, None) => error.to_string(),
     }
@@ -298,9 +392,10 @@ const SCHEMA: &str = r#"
         revision bigint NOT NULL
     );
     CREATE INDEX ON quorate_records (kind, revision)"#;
-/// What acknowledges has flushed, whatever the server's default. A stricter setting stays.
-const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
-    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+/// What acknowledges has flushed, also at synchronous standbys, whatever the server's default. The
+/// one stricter setting stays.
+const DURABLE: &str = "SELECT set_config('synchronous_commit', 'on', true)
+    WHERE current_setting('synchronous_commit') <> 'remote_apply'";
 const ALL: &str = "name, value, tag, revision";
 const BARE: &str = "name, ''::bytea, ''::bytea, revision";
 /// The first of our two classes of advisory locks: "QRT" in ASCII.

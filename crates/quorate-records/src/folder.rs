@@ -13,6 +13,7 @@ use rustix::{
     io::Errno,
 };
 use std::{
+    collections::BTreeSet,
     fs::{self, DirBuilder, File},
     io::{self, ErrorKind, Read, Write},
     os::unix::fs::DirBuilderExt,
@@ -114,6 +115,17 @@ impl Folder {
         let path = self.0.join(&record.name);
         let file = durable::create(&path, mode(&record.name));
         file.and_then(|mut file| file.write_all(&record.value)).map_err(|e| Error::io(&path, &e))
+    }
+
+    /// Makes all records and their names durable.
+    pub(crate) fn flush(&self) -> Result<(), Error> {
+        // One flush for all files takes a fraction of one for each, but it reports no failure.
+        rustix::fs::sync();
+        let files: Vec<_> = self.names(None, "")?.iter().map(|name| self.0.join(name)).collect();
+        let folders: BTreeSet<&Path> = files.iter().filter_map(|file| file.parent()).collect();
+        files.iter().map(PathBuf::as_path).chain(folders).try_for_each(|path| {
+            File::open(path).and_then(|file| file.sync_all()).map_err(|e| Error::io(path, &e))
+        })
     }
 
     pub(crate) fn write_head(&self, head: &Head) -> Result<(), Error> {

@@ -30,6 +30,21 @@ impl Location {
         }
     }
 
+    /// Returns a warning for each option of a URL that has no effect.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let Place::Url(url) = &self.0 else { return Vec::new() };
+        let ignored = Address::parse(url).map(|address| address.ignored).unwrap_or_default();
+        ignored.iter().map(|name| format!("{self}: the option {name} has no effect")).collect()
+    }
+
+    /// Returns what [`Self::canonical`] was for a database in 0.1.2.
+    pub(crate) fn former_canonical(&self) -> Option<String> {
+        let Place::Url(url) = &self.0 else { return None };
+        let (place, address) = (Address::former_place(url)?, Address::parse(url).ok()?);
+        Some(format!("{place} {}", address.options().unwrap_or_default()).trim().into())
+    }
+
     /// Returns a text that is the same at each start, whatever the working directory or password.
     pub(crate) fn canonical(&self) -> Result<String, Error> {
         let path = match &self.0 {

@@ -32,10 +32,13 @@ struct Content {
 impl Marker {
     pub(crate) fn new(state: &Path, location: &Location) -> Result<Self, Error> {
         let place = location.canonical()?;
-        Ok(Self {
-            path: state.join("stores").join(hex::encode(&Sha256::digest(&place)[..8])),
-            place,
-        })
+        let file =
+            |place: &str| state.join("stores").join(hex::encode(&Sha256::digest(place)[..8]));
+        let own = file(&place);
+        // A URL that led an earlier release to another server must not look like a first start.
+        let former = location.former_canonical().map(|place| file(&place));
+        let path = former.filter(|former| former.exists() && !own.exists()).unwrap_or(own);
+        Ok(Self { path, place })
     }
 
     pub(crate) fn read(&self) -> Result<Option<Seen>, Error> {

@@ -14,6 +14,7 @@ use crate::{
 };
 use identity::Known;
 use std::{
+    collections::HashMap,
     fs::File,
     path::Path,
     sync::{Arc, Mutex},
@@ -52,7 +53,8 @@ pub struct Turn<'a> {
     _local: MutexGuard<'a, ()>,
 }
 
-/// A lock of one name, which may be kept while a quorum answers. It ends with its process.
+/// A lock of one name, which may be kept while a quorum answers. It ends with its process, or
+/// unnoticed with its session. So it only spares conflicts, and writes need [`Store::write_if`].
 pub struct Hold {
     _lock: Lock,
 }
@@ -157,6 +159,25 @@ impl Store {
         self.check_changes(changes)?;
         self.check().await?;
         blocking(|| folder.write(changes))
+    }
+
+    /// Applies the changes of those records whose present value `is_expected`, and returns whether
+    /// that were all.
+    pub async fn write_if(
+        &self,
+        changes: &[Change],
+        is_expected: impl Fn(Option<&[u8]>) -> bool,
+    ) -> Result<bool, Error> {
+        let names: Vec<&str> = changes.iter().map(|change| &*change.name).collect();
+        let mut turn = self.turn().await?;
+        let records = turn.get_all(&names).await?;
+        let values: HashMap<_, _> = records.iter().map(|it| (&it.name, &*it.value)).collect();
+        let mut due = changes.to_vec();
+        due.retain(|change| is_expected(values.get(&change.name).copied()));
+        if !due.is_empty() {
+            turn.commit(&due).await?;
+        }
+        Ok(due.len() == changes.len())
     }
 
     /// Waits for the other writers.
@@ -264,7 +285,12 @@ impl Store {
 impl Turn<'_> {
     /// Returns a record's value.
     pub async fn get(&mut self, name: &str) -> Result<Option<Vec<u8>>, Error> {
-        Ok(self.read(Query::Named(&[name])).await?.1.pop().map(|record| record.value))
+        Ok(self.get_all(&[name]).await?.pop().map(|record| record.value))
+    }
+
+    /// As [`Store::get_all`].
+    pub async fn get_all(&mut self, names: &[&str]) -> Result<Vec<Record>, Error> {
+        Ok(self.read(Query::Named(names)).await?.1)
     }
 
     /// As [`Store::names`], in any order.

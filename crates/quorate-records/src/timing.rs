@@ -5,10 +5,14 @@ use std::time::Duration;
 /// The wait for a connection, and for each row of an answer. A failover takes longer, and a caller
 /// is better off with a refusal than with silence.
 pub(crate) const DATABASE_SILENCE: Duration = Duration::from_secs(10);
+/// The wait for each server, unless the URL has `connect_timeout`. Three fit into the time above.
+pub(crate) const CONNECT_WAIT: Duration = Duration::from_millis(3333);
+/// The life of a connection to a read-only primary, after which a writable one is sought again.
+pub(crate) const READ_ONLY_LIFE: Duration = Duration::from_secs(1);
 /// The database ends the turn of a writer that says nothing for this long, so that a frozen replica
 /// does not hold up the others. It is shorter than their wait.
 pub(crate) const IDLE_TURN: Duration = Duration::from_secs(5);
-/// The database's own limit for that wait, which ends before the writer gives up.
+/// The database's own limit for a lock or a statement, which ends before the client gives up.
 pub(crate) const LOCK_WAIT: Duration = Duration::from_secs(8);
 /// The wait for a turn. The copy of a full folder holds it for some seconds.
 pub(crate) const TURN_WAIT: Duration = Duration::from_secs(30);

@@ -2,8 +2,7 @@
 
 use quorate_crypto::IdentityKey;
 use quorate_types::{
-    Action, Attested, Cluster, CodecError, Format, Hash, NodeEntry, NodeIndex, Order, Part, Reader,
-    Writer,
+    Attested, Cluster, CodecError, Format, Hash, NodeEntry, NodeIndex, Part, Reader, Writer,
     authority::{
         About, Acknowledgement, Holds, Query,
         query::{Committees, MAX_ORDERS},
@@ -19,12 +18,6 @@ pub struct Acknowledged {
 }
 
 impl Acknowledged {
-    /// Returns whether a recovery asks what an order did. A move of shares has its record as proof.
-    #[must_use]
-    pub fn is_wanted(order: &Order) -> bool {
-        !matches!(order.action, Action::Reshare(_))
-    }
-
     /// Returns the query about at most [`MAX_ORDERS`] hashes. The answer is kept for years, so a
     /// fresh nonce would prove nothing.
     #[must_use]

@@ -21,8 +21,13 @@ mod authored;
 mod backup;
 mod call;
 mod decree;
+mod manifest;
+mod marks;
 mod parcel;
 mod plan;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod reinstated;
 mod remains;
 mod restore;
 mod survey;
@@ -55,6 +60,12 @@ pub use decree::DecreeKind;
 pub use decree::{Decree, DecreeError, Decreed, RecoveryOrder, SignedDecree, VerifiedDecree};
 /// Not a stable interface.
 #[doc(hidden)]
+pub use manifest::Manifest;
+/// Not a stable interface.
+#[doc(hidden)]
+pub use marks::{is_lost_name, lost_name};
+/// Not a stable interface.
+#[doc(hidden)]
 pub use parcel::{
     Addressed, Agreement, Contents, Header, MAX_PIECES, Parcel, Piece, SealedNumber, SetDealing,
     Share, ShareId, epoch_id,
@@ -62,8 +73,9 @@ pub use parcel::{
 /// Not a stable interface.
 #[doc(hidden)]
 pub use plan::{
-    Approval, Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
-    SignedBerth, has_saved_pieces, hold_of, is_hold, is_hold_revision, is_move, recovery_between,
+    Approval, Berth, Choices, Consent, ConsentError, Deviation, Fate, Origin, Plan, PlanError,
+    Recovery, Signatures, SignedBerth, has_saved_pieces, hold_of, is_hold, is_hold_revision,
+    is_move, recovery_between,
 };
 /// Not a stable interface.
 #[doc(hidden)]
@@ -75,4 +87,4 @@ pub use restore::{
 };
 /// Not a stable interface.
 #[doc(hidden)]
-pub use survey::{Check, Doubts, Source, Survey, Version, VersionId, last_recovery};
+pub use survey::{Check, Doubts, Rival, Source, Survey, Version, VersionId, last_recovery};

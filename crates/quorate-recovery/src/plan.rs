@@ -4,10 +4,12 @@
 //! A plan is a function of the remains and of a few [`Choices`]. Each signer computes it again, and
 //! so relies on nothing that its author says.
 
+mod basis;
 mod berth;
 mod carried;
 mod choices;
 mod consent;
+mod deviations;
 mod orders;
 mod roster;
 mod rsa_seats;
@@ -16,20 +18,23 @@ mod signed;
 pub use berth::{Berth, SignedBerth};
 pub use choices::Choices;
 pub use consent::{Consent, ConsentError};
+pub use deviations::{Deviation, Origin};
 pub use orders::{has_saved_pieces, hold_of, is_hold, is_hold_revision, is_move, recovery_between};
 pub use signed::{Approval, Recovery, Signatures};
 
 use crate::{
     decree::{Decree, DecreeError, Decreed, RecoveryOrder},
+    manifest::Manifest,
     remains::Remains,
-    survey::{Survey, Version, VersionId},
+    survey::{Rival, Survey, Version, VersionId},
 };
+use basis::Basis;
 use quorate_types::{
     Action, Cluster, CodecError, Format, Hash, KeyName, Millis, NodeIndex, Order, Part, Reader,
     Roster, RosterChain, RosterError, SignedOrder, VerifiedOrder, Writer, authority::Seal,
     order::MAX_ORDER_LIFE,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 
 /// The reason for which there is no plan, or no signed one.
@@ -69,6 +74,12 @@ pub enum PlanError {
         /// The number of operators that have signed.
         got: usize,
     },
+    /// The offer of this node or disk lacks frames that its manifest lists.
+    #[error("the offer of {0} has lost a part of its content on the way")]
+    Incomplete(String),
+    /// An adopted key has a rival for its name, and the choices do not decide.
+    #[error("several keys or versions have had the name {0}, and only one of them can come back")]
+    Clash(KeyName),
 }
 
 impl From<RosterError> for PlanError {
@@ -140,6 +151,8 @@ impl Survey {
 pub struct Plan {
     survey: Survey,
     choices: Choices,
+    basis: Option<Basis>,
+    offers: Vec<Manifest>,
     fates: BTreeMap<VersionId, Fate>,
     /// The earlier orders that the new nodes take over, in an acceptable sequence.
     carried: Vec<SignedOrder>,
@@ -170,11 +183,15 @@ impl Plan {
         // The sources may include an earlier recovery.
         remains.remove::<Draft>();
         remains.remove::<Choices>();
+        remains.remove::<Basis>();
         remains.remove::<Order>();
         remains.remove::<Signatures>();
         remains.add(&RosterChain(cluster.chain().to_vec()));
-        let plan = Self::derive(cluster, remains, choices)?;
-        remains.add(&plan.choices);
+        remains.add(&choices);
+        let frames = Manifest::new(Hash::default(), remains);
+        let basis = Basis { frames, chosen: choices.chosen.clone() };
+        let plan = Self::derive(cluster, remains, choices, Some(basis))?;
+        plan.basis.iter().for_each(|basis| remains.add(basis));
         remains.add(&plan.draft());
         remains.add_seal(&plan.seal);
         plan.moves.iter().for_each(|order| remains.add(order));
@@ -198,7 +215,14 @@ impl Plan {
         if newest != cluster.roster_hash() && newest != draft.decree.roster_hash {
             return Err(stale());
         }
-        let plan = Self::derive(cluster, file, choices)?;
+        let plan = match only::<Basis>(file) {
+            Some(basis) => {
+                let sources = basis.frames.select(file).ok_or(PlanError::Differs)?;
+                let choices = Choices { chosen: basis.chosen.clone(), ..choices };
+                Self::derive(cluster, &sources, choices, Some(basis))?
+            }
+            None => Self::derive(cluster, file, choices, None)?,
+        };
         // Dealers take the moves from the file, and would refuse others after everybody has signed.
         let listed = orders::digest(&file.all().collect::<Vec<Order>>());
         let is_same = plan.draft() == draft && listed == orders::digest(&plan.moves);
@@ -230,7 +254,7 @@ impl Plan {
     }
 
     /// Returns the new nodes, by index. Anybody can make a berth, so each signer must compare their
-    /// [codes](Berth::code) with what the nodes' administrators say.
+    /// [codes](Self::codes) with what the nodes' administrators say.
     #[must_use]
     pub fn berths(&self) -> &[Berth] {
         &self.berths
@@ -267,12 +291,22 @@ impl Plan {
         &self.decree
     }
 
-    fn derive(cluster: Cluster, remains: &Remains, choices: Choices) -> Result<Self, PlanError> {
-        let survey = Survey::new(cluster, remains, &choices.adopted);
+    fn derive(
+        cluster: Cluster,
+        remains: &Remains,
+        choices: Choices,
+        basis: Option<Basis>,
+    ) -> Result<Self, PlanError> {
+        let berths = berth::new_ones(&cluster, remains);
+        let offers =
+            basis.as_ref().map_or(Ok(Vec::new()), |basis| basis.offers(remains, &berths))?;
+        let chosen = basis.as_ref().map(|basis| &basis.chosen[..]);
+        let survey = Survey::choosing(cluster, remains, &choices.adopted, chosen);
         if survey.doubts().lacks_seal && !choices.accept_lost_seal {
             return Err(PlanError::LostSeal(survey.cluster().sealing_roster().version));
         }
         let fates = survey.fates(&choices);
+        check_chosen(survey.rivals(), &fates, &choices)?;
         let mut saved: BTreeMap<&KeyName, Vec<_>> = BTreeMap::new();
         for (id, _) in fates.iter().filter(|(_, fate)| **fate == Fate::Saved) {
             saved.entry(&id.0).or_default().push(&survey.versions()[id]);
@@ -287,11 +321,13 @@ impl Plan {
         let epochs = epochs.map(|epoch| epoch.record().certificate.hash());
         let decrees = survey.papers().decrees().map(|decree| decree.hash());
         let entries = carried.iter().map(|order| order.hash()).chain(epochs).chain(decrees);
-        let seal = Seal::new(&entries.collect())?;
+        let marks = basis.iter().flat_map(|basis| {
+            survey.lost_names(&fates, choices.now).into_iter().chain([basis.seal_entry()])
+        });
+        let seal = Seal::new(&entries.chain(marks).collect())?;
 
-        let berths = berth::new_ones(survey.cluster(), remains);
         let roster = roster::next(survey.cluster(), &berths, seal.nonce(), &choices)?;
-        let drafter = orders::Drafter::new(&survey, &roster, &choices);
+        let drafter = orders::Drafter::new(&survey, &roster, &choices, basis.is_some());
         let holds = drafter.holds(saved.keys().copied());
         let mut moves = Vec::new();
         for ((key, versions), hold) in saved.iter().zip(&holds) {
@@ -315,6 +351,8 @@ impl Plan {
         Ok(Self {
             survey,
             choices,
+            basis,
+            offers,
             fates,
             carried,
             seal,
@@ -330,6 +368,25 @@ impl Plan {
     fn draft(&self) -> Draft {
         Draft { roster: self.roster.clone(), decree: self.decree.clone() }
     }
+}
+
+/// Demands a choice for each adopted name with rivals, and that no key gives way to one that stays out.
+fn check_chosen(
+    rivals: &[Rival],
+    fates: &BTreeMap<VersionId, Fate>,
+    choices: &Choices,
+) -> Result<(), PlanError> {
+    let mut open: BTreeSet<&KeyName> = rivals.iter().map(|rival| &rival.version.0).collect();
+    for id in &choices.chosen {
+        let chosen = rivals.iter().find(|rival| rival.id == *id && rival.is_kept);
+        let Some(chosen) = chosen.filter(|rival| fates[&rival.version] == Fate::Saved) else {
+            let rule = format!("{id:016x} is chosen, but is no rival that this plan can save");
+            return Err(PlanError::Rule(rule));
+        };
+        open.remove(&chosen.version.0);
+    }
+    let undecided = choices.adopted.iter().find(|key| open.contains(key));
+    undecided.map_or(Ok(()), |key| Err(PlanError::Clash(key.clone())))
 }
 
 /// The two things that a plan's signers sign beside its orders.

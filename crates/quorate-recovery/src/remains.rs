@@ -20,7 +20,7 @@ pub const MAX_LISTED: usize = 4096;
 /// A [`crate::Survey`] reads these formats: `RosterChain`, [`SealPart`], `SignedOrder`, `KeyRecord`,
 /// `EpochPublic`, [`crate::Paper`], [`crate::Parcel`], [`crate::Acknowledged`] and [`SignedInventory`].
 #[derive(Clone, Debug, Default)]
-pub struct Remains(BTreeSet<Vec<u8>>);
+pub struct Remains(pub(crate) BTreeSet<Vec<u8>>);
 
 impl Remains {
     /// Adds a value.

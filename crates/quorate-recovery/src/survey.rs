@@ -5,13 +5,16 @@ mod judge;
 mod mandated;
 mod names;
 mod proof;
+mod rivals;
 mod seats;
 mod shares;
+mod terms;
 mod values;
 mod version;
 
 pub use check::Check;
 pub use names::last_recovery;
+pub use rivals::Rival;
 pub use version::{Source, Version, VersionId};
 
 use crate::{
@@ -43,6 +46,11 @@ pub struct Survey {
     evidence: BTreeMap<Hash, Evidence>,
     /// After a recovery, the roster versions under which each name meant its present key.
     lives: BTreeMap<KeyName, RangeInclusive<u32>>,
+    /// For a contested name, the roster versions from which it did or did not mean the key that is kept.
+    tenures: BTreeMap<KeyName, BTreeMap<u32, bool>>,
+    rivals: Vec<Rival>,
+    /// The entries of the newest seal that reserve names.
+    reserved: BTreeSet<Hash>,
     values: BTreeMap<Revised, values::Settled>,
     papers: Papers,
     /// The parcels of backups.
@@ -82,7 +90,20 @@ impl Survey {
     /// in the backup of a generation that has ended.
     #[must_use]
     pub fn new(cluster: Cluster, remains: &Remains, adopted: &[KeyName]) -> Self {
-        let judge = Judge::new(&cluster, remains, adopted);
+        Self::choosing(cluster, remains, adopted, Some(&[]))
+    }
+
+    /// Does [`Self::new`] with the IDs of chosen [`Rival`]s. `None` applies the rules by which earlier
+    /// releases wrote their plans. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn choosing(
+        cluster: Cluster,
+        remains: &Remains,
+        adopted: &[KeyName],
+        chosen: Option<&[u64]>,
+    ) -> Self {
+        let judge = Judge::new(&cluster, remains, adopted, chosen.is_some());
         let mut survey = Self {
             cluster,
             orders: BTreeMap::new(),
@@ -91,6 +112,9 @@ impl Survey {
             tally: Tally::default(),
             evidence: BTreeMap::new(),
             lives: BTreeMap::new(),
+            tenures: BTreeMap::new(),
+            rivals: Vec::new(),
+            reserved: judge.lost_names(),
             values: BTreeMap::new(),
             papers: Papers::default(),
             parcels: Vec::new(),
@@ -98,9 +122,11 @@ impl Survey {
             doubts: Doubts { lacks_seal: judge.lacks_seal(), ..Doubts::default() },
         };
         survey.compare_chains(remains);
-        let (births, later): (Vec<KeyRecord>, Vec<KeyRecord>) = remains
+        let (mut births, later): (Vec<KeyRecord>, Vec<KeyRecord>) = remains
             .all()
             .partition(|record: &KeyRecord| record.certificate.public.parent.is_none());
+        let contests =
+            chosen.map(|ids| rivals::contests(&survey.cluster, &judge, &mut births, ids));
         let unbelieved: Vec<_> =
             births.iter().filter_map(|record| survey.add_birth(&judge, record)).collect();
         survey.versions.retain(|id, _| !survey.doubts.ambiguous.contains(id));
@@ -109,6 +135,7 @@ impl Survey {
         let highest = committees.map(|committee| committee.threshold().as_usize()).max();
         survey.tally = Tally::new(&survey.cluster, remains, highest);
         remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
+        contests.iter().flatten().for_each(|(key, claims)| survey.end_contest(&judge, key, claims));
         survey.weigh_orders(|hash| judge.is_sealed(hash));
         survey.drop_orders_about_namesakes();
         survey.drop_exceeding_orders();
@@ -117,6 +144,9 @@ impl Survey {
         let unbelieved = unbelieved.into_iter().filter(|(key, at)| !survey.was_namesake(key, *at));
         survey.doubts.unbelieved_keys = unbelieved.map(|(key, _)| key).collect();
         remains.all().for_each(|public: EpochPublic| survey.add_public(public));
+        if chosen.is_some() {
+            survey.follow_reshares();
+        }
         survey.unite_seatings();
         survey.add_papers(remains);
         remains.all().for_each(|inventory| survey.add_inventory(&inventory));
@@ -266,9 +296,19 @@ impl Survey {
             Ok(order) if judge.order(&order) || self.only_narrows(&order) => {
                 self.insert_order(order)
             }
+            // No seal has kept the grants and withdrawals of a key while it was lost.
+            Ok(order) if self.is_returning(judge, &order) => self.insert_order(order),
             Ok(_) => self.doubts.unbelieved_orders += 1,
             Err(_) => {}
         }
+    }
+
+    /// Returns whether the holders of a key that returns have applied an order about it.
+    fn is_returning(&self, judge: &Judge, order: &VerifiedOrder) -> bool {
+        let versions = || order.order().action.key().into_iter().flat_map(|k| self.versions_of(k));
+        versions().next().is_some()
+            && versions().all(|version| judge.returns(version.birth()))
+            && self.is_acknowledged(order)
     }
 
     fn insert_order(&mut self, order: VerifiedOrder) {

@@ -2,9 +2,8 @@
 
 use crate::{
     limits::MAX_STREAMS,
-    names,
     pulse::{Monitored, Pulse},
-    reach::{Progress, first_of},
+    reach::{Progress, Route, Unreached},
     status::FaultKind,
     timing,
     tls::{ALPN, TlsError, TlsIdentity},
@@ -20,10 +19,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    net::TcpStream,
-    time::{Instant, timeout},
-};
+use tokio::{net::TcpStream, time::Instant};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
@@ -222,15 +218,6 @@ struct Dial {
 impl Dial {
     async fn connect(self: Arc<Self>) -> Result<TlsStream<Monitored>, DialError> {
         let Target { host, port } = &self.target;
-        let reach = |addresses| Arc::clone(&self).reach(addresses);
-        names::PARTIES.connect(host, *port, reach, |error| self.unreachable(error)).await
-    }
-
-    /// Connects to the first of these addresses where the peer answers.
-    async fn reach(
-        self: Arc<Self>,
-        addresses: Vec<SocketAddr>,
-    ) -> Result<TlsStream<Monitored>, DialError> {
         let attempt = |address, progress| {
             let this = Arc::clone(&self);
             async move { this.handshake(address, progress).await }
@@ -241,13 +228,14 @@ impl Dial {
             DialError::WrongPeer { .. } => 2,
             _ => 1,
         };
-        let reached = timeout(self.within, first_of(addresses, attempt, rank)).await;
-        let late =
-            |_| DialError::TimedOut { endpoint: self.target.authority(), within: self.within };
-        // `None` means that the name has resolved to no address at all.
-        reached
-            .map_err(late)?
-            .unwrap_or_else(|| Err(self.unreachable(io::ErrorKind::NotFound.into())))
+        let route = Route::to_party(host, *port, self.within);
+        route.connect(attempt, rank).await.map_err(|error| match error {
+            Unreached::Unresolved(error) => self.unreachable(error),
+            Unreached::Late(within) => {
+                DialError::TimedOut { endpoint: self.target.authority(), within }
+            }
+            Unreached::Failed(error) => error,
+        })
     }
 
     fn unreachable(&self, error: io::Error) -> DialError {

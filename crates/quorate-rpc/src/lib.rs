@@ -43,7 +43,9 @@ pub mod metrics_port;
 mod names;
 mod pipeline;
 mod pulse;
-mod reach;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod reach;
 #[doc(hidden)]
 pub mod reason;
 mod release;

@@ -1,19 +1,106 @@
-//! Connects to a name with several addresses, some of which may be dead (RFC 8305).
+//! The routine of all outgoing connections. It looks a name up, and tries its addresses, some of
+//! which may be dead (RFC 8305).
 
-use crate::timing;
+use crate::{
+    names::{self, Names},
+    timing,
+};
 use std::{
     future::Future,
+    io,
     net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    sync::Notify,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+/// The way to a host.
+pub struct Route<'a> {
+    names: &'static Names,
+    host: &'a str,
+    port: u16,
+    is_authenticated: bool,
+    within: Duration,
+    /// The number of addresses that move to the end of the list.
+    pub(crate) rotation: usize,
+    /// Is notified when there are addresses to try.
+    pub(crate) resolved: Option<&'a Notify>,
+}
+
+/// The reason why a host was not reached.
+#[derive(Debug, thiserror::Error)]
+pub enum Unreached<E> {
+    /// The name has no address.
+    #[error("{0}")]
+    Unresolved(io::Error),
+    /// The time has run out.
+    #[error("no connection within {} s", .0.as_secs())]
+    Late(Duration),
+    /// Every attempt has failed.
+    #[error("{0}")]
+    Failed(E),
+}
+
+impl<'a> Route<'a> {
+    /// Describes a host that must answer `within` a time after its look-up. If attempts authenticate
+    /// the peer, its last addresses serve while name servers are away.
+    #[must_use]
+    pub fn new(host: &'a str, port: u16, is_authenticated: bool, within: Duration) -> Self {
+        let names = &names::OUTSIDE;
+        Self { names, host, port, is_authenticated, within, rotation: 0, resolved: None }
+    }
+
+    /// Describes a party of the cluster, whose last addresses outlast the process.
+    pub(crate) fn to_party(host: &'a str, port: u16, within: Duration) -> Self {
+        Self { names: &names::PARTIES, ..Self::new(host, port, true, within) }
+    }
+
+    /// Returns the first connection that `attempt` makes to one of the host's addresses.
+    ///
+    /// # Errors
+    /// Of several failed attempts, that with the highest `rank`.
+    pub async fn connect<T, E, F>(
+        &self,
+        attempt: impl Fn(SocketAddr, Progress) -> F,
+        rank: fn(&E) -> u8,
+    ) -> Result<T, Unreached<E>>
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Send + 'static,
+        E: Send + 'static,
+    {
+        let attempt = &attempt;
+        let race = move |mut addresses: Vec<SocketAddr>| async move {
+            if let Some(resolved) = self.resolved {
+                resolved.notify_one();
+            }
+            let first = self.rotation % addresses.len().max(1);
+            addresses.rotate_left(first);
+            match timeout(self.within, first_of(addresses, attempt, rank)).await {
+                Ok(Some(result)) => result.map_err(Unreached::Failed),
+                Ok(None) => Err(Unreached::Unresolved(io::ErrorKind::NotFound.into())),
+                Err(_) => Err(Unreached::Late(self.within)),
+            }
+        };
+        if self.is_authenticated {
+            return self.names.connect(self.host, self.port, race, Unreached::Unresolved).await;
+        }
+        // Nothing would show that an old address is somebody else's by now.
+        let addresses = self.names.resolve(self.host, self.port).await;
+        race(addresses.map_err(Unreached::Unresolved)?).await
+    }
+}
 
 /// A signal that an attempt is making progress, which extends its head start once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Progress(Arc<AtomicBool>);
+pub struct Progress(Arc<AtomicBool>);
 
 impl Progress {
     /// Records that the peer has answered.
@@ -31,10 +118,10 @@ impl Progress {
 ///
 /// Returns `None` if there is no address. If all attempts fail, returns the error with the highest
 /// `rank`.
-pub(crate) async fn first_of<T, E, F, Fut>(
+async fn first_of<T, E, F, Fut>(
     addresses: Vec<SocketAddr>,
     attempt: F,
-    rank: impl Fn(&E) -> u8,
+    rank: fn(&E) -> u8,
 ) -> Option<Result<T, E>>
 where
     F: Fn(SocketAddr, Progress) -> Fut,

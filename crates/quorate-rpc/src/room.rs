@@ -4,6 +4,9 @@
 //! code or its signatures. A relay may forget everything, so each party keeps its own letters, and
 //! leaves them again whenever they are missing.
 
+mod enrolment;
+
+pub use self::enrolment::Enrolment;
 use crate::{
     Channel, Deadline, DialOptions, Dialer, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded, timing,
     v1::{
@@ -21,7 +24,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::Path,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Instant, SystemTime, UNIX_EPOCH},
 };
 
 /// The most bytes in a room. Larger recoveries pass their files by hand.
@@ -37,6 +40,8 @@ pub mod topic {
     pub const CARD: &str = "card";
     /// The host's complete roster chain.
     pub const ROSTER: &str = "roster";
+    /// The codes of the custodians' cards that the founder has confirmed, one a line.
+    pub const CUSTODIANS: &str = "custodians";
     /// A guest has all that it needs.
     pub const DONE: &str = "done";
     /// The host needs the relay no more.
@@ -67,6 +72,7 @@ pub struct Room {
     own: BTreeMap<String, ([u8; 32], Vec<u8>)>,
     hashes: BTreeMap<(PublicKey, String), [u8; 32]>,
     letters: Letters,
+    has_own_card: bool,
     last_fault: Option<String>,
 }
 
@@ -100,6 +106,7 @@ impl Room {
             own: BTreeMap::new(),
             hashes: BTreeMap::new(),
             letters: Letters::new(),
+            has_own_card: false,
             last_fault: None,
         })
     }
@@ -136,6 +143,39 @@ impl Room {
             }
             tokio::time::sleep(timing::ROOM_POLL).await;
         }
+    }
+
+    /// Waits as [`Self::wait`] does, but gives up after some seconds.
+    ///
+    /// # Errors
+    /// As [`Self::wait`].
+    pub async fn wait_briefly<T>(
+        &mut self,
+        wanted: &(dyn Fn(&str) -> bool + Sync),
+        mut find: impl FnMut(&Letters) -> Option<T>,
+    ) -> io::Result<Option<T>> {
+        let begun = Instant::now();
+        loop {
+            let found = if self.exchange(wanted).await? { find(&self.letters) } else { None };
+            if found.is_some() || begun.elapsed() > timing::ROOM_GRACE {
+                return Ok(found);
+            }
+            tokio::time::sleep(timing::ROOM_POLL).await;
+        }
+    }
+
+    /// Leaves this party's letters in a room that may have closed. Returns whether it was open.
+    ///
+    /// # Errors
+    /// As [`Self::wait`].
+    pub async fn try_flush(&mut self) -> io::Result<bool> {
+        Ok(self.wait_briefly(&|_| false, |_| Some(())).await?.is_some())
+    }
+
+    /// Returns whether the relay has reported a card under this party's invitation.
+    #[must_use]
+    pub fn has_own_card(&self) -> bool {
+        self.has_own_card
     }
 
     /// Exchanges letters once. Returns whether the relay has taken part.
@@ -175,7 +215,8 @@ impl Room {
         Ok(())
     }
 
-    /// Writes the files that have arrived into a folder. A plan that is there stays.
+    /// Writes the files that have arrived into a folder. A plan stays, and so does a file that this
+    /// party has sent.
     ///
     /// # Errors
     /// Fails if one cannot be written.
@@ -185,7 +226,7 @@ impl Room {
                 continue;
             };
             let path = folder.join(name);
-            if name == "plan.qvol" && path.exists() {
+            if (name == "plan.qvol" || self.own.contains_key(topic)) && path.exists() {
                 continue;
             }
             path.parent().map_or(Ok(()), durable::create_folder)?;
@@ -202,6 +243,7 @@ impl Room {
         }
         let listed = answer(self.relay.list(call(ListLettersRequest {})?)).await?.letters;
         let me = self.me.as_bytes();
+        self.has_own_card |= listed.iter().any(|l| l.sender == me && l.topic == topic::CARD);
         for (topic, (hash, bytes)) in &self.own {
             if !listed.iter().any(|l| l.sender == me && l.topic == *topic && l.hash == hash) {
                 put(&mut self.relay, topic, bytes).await?;

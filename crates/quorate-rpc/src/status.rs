@@ -196,7 +196,7 @@ impl Fault {
         Reason::UnknownClient.fault(
             FaultKind::PermissionDenied,
             ", or was revoked: an operator makes it known with `quorate client add`, an issuer \
-             with a new statement",
+             with a new statement; a revoked client needs a new key",
         )
     }
 

@@ -99,5 +99,7 @@ pub(crate) const MAX_RETRY_PAUSE_MILLIS: u64 = 10_000;
 
 /// The pause between two looks into a relay's room. People wait for each other there.
 pub(crate) const ROOM_POLL: Duration = Duration::from_millis(500);
+/// The wait for a party or a relay that may have left for good, and that the result does not need.
+pub(crate) const ROOM_GRACE: Duration = Duration::from_secs(10);
 /// The time for one call to a relay, which carries at most a part of a letter.
 pub(crate) const ROOM_CALL: Duration = Duration::from_secs(20);

@@ -9,7 +9,7 @@ mod proxy;
 mod trust;
 
 #[doc(hidden)]
-pub use self::trust::client_tls;
+pub use self::trust::{client_tls, danger_client_tls_for_any_name};
 
 use self::{
     connect::{Connector, Server},

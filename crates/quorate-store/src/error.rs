@@ -68,7 +68,7 @@ pub enum StoreError {
     },
     /// The directory is missing or empty though the node is known.
     #[error(
-        "there is no store at {path}, but this node has an identity: a node never starts over by itself; put the directory back, or repair the node from its peers"
+        "there is no store at {path}, but this node has an identity: a node never starts over by itself; put the directory back, or repair the node from its peers: quorate cluster replace NODE --invite"
     )]
     Missing {
         /// The directory of the store.
@@ -168,7 +168,7 @@ pub enum StoreError {
     // The disk's fault.
     /// The data on disk differs from the data that was written.
     #[error(
-        "{path}: {what}: the store is corrupt and this node must not start; keep the directory, and repair the node from its peers"
+        "{path}: {what}: the store is corrupt and this node must not start; keep the directory, and repair the node from its peers: quorate cluster replace NODE --invite"
     )]
     Corrupt {
         /// The file (or the engine's directory).

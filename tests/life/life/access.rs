@@ -4,7 +4,7 @@ use super::Life;
 use crate::{
     failure::{Check, Failure, Result, ensure},
     model::Version,
-    step::{Name, Nodes, Party, Scheme, User},
+    step::{Name, Node, Nodes, Party, Scheme, User},
     world::users::{Application, Data},
 };
 use quorate_client::Error;
@@ -13,6 +13,9 @@ use std::collections::btree_map::Entry;
 impl Life {
     /// Gives the machine a fresh statement, and the surveys today's roster.
     pub(super) fn open_applications(&mut self) -> Result {
+        if self.model.is_down() {
+            return Ok(());
+        }
         self.discard("machine/memberships")?;
         let issue = format!(
             "client issue --group web --client {} --into machine",
@@ -30,16 +33,36 @@ impl Life {
     }
 
     pub(super) fn wait_for_nodes(&mut self) -> Result {
+        self.wait_for_nodes_except(None)
+    }
+
+    pub(super) fn wait_for_nodes_except(&mut self, unknown: Option<Node>) -> Result {
         self.world.wait_until_idle();
+        if self.model.is_down() {
+            return Ok(());
+        }
         self.eventually(|life| {
             let status =
                 life.runtime.block_on(life.applications[&User::Ann].client.cluster_status());
             let nodes = status.map_err(failed(Check::Status))?.nodes;
             let serving: Nodes =
                 nodes.iter().filter(|n| n.state == "serving").map(|n| n.node as u8).collect();
+            let serving = unknown.into_iter().fold(serving, Nodes::without);
             ensure!(serving == life.model.running(), Status, "only nodes {serving:?} serve");
             Ok(())
         })
+    }
+
+    /// No key serves anybody before a recovery's last confirmation.
+    pub(super) fn check_nothing_serves(&mut self) -> Result {
+        for (name, key) in &self.model.keys {
+            let Some(data) = self.data.get_mut(&key.newest().birth) else { continue };
+            for (user, application) in &self.applications {
+                let result = self.runtime.block_on(data.open(&application.client, key.scheme));
+                ensure!(result.is_err(), Breach, "{name} serves {user:?} before it is confirmed");
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn check_access(&mut self, names: &[Name]) -> Result {
@@ -68,7 +91,7 @@ impl Life {
     fn check_version(&mut self, name: Name, scheme: Scheme, version: &Version) -> Result {
         let Self { model, applications, runtime, data, steps, .. } = self;
         let data = data.get_mut(&version.birth).expect("it was looked up");
-        let current = version.holders.minus(model.away);
+        let current = model.serving(name, version);
         // Wrapping under a hybrid key needs a node to spare.
         if scheme == Scheme::HybridWrap
             && data.bytes.is_none()

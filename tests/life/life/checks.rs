@@ -4,7 +4,7 @@ use super::Life;
 use crate::{
     failure::Result,
     model::{Model, Subject},
-    step::{Decision, Name, Step},
+    step::{Decision, Name, Phase, Stage, Step},
 };
 
 /// The most steps from one check of everything to the next.
@@ -22,7 +22,8 @@ impl Life {
     /// Checks what a step would hide: a recovery replaces the nodes, and time ends each cooling-off.
     pub(super) fn check_before(&mut self, step: Step) -> Result {
         match step {
-            Step::Rescue(_) | Step::Restore(_) => self.check_all(),
+            _ if self.model.recovery.is_some() => Ok(()),
+            Step::Rescue(_) | Step::Restore(_) | Step::Recovery(Phase::Plan(_)) => self.check_all(),
             Step::Wait | Step::Month if self.unchecked > 0 && !self.model.cooling.is_empty() => {
                 self.eventually(Self::check_status)
             }
@@ -32,6 +33,12 @@ impl Life {
 
     pub(super) fn check_after(&mut self, step: Step, before: &Model) -> Result {
         self.unchecked += 1;
+        if self.model.recovery.is_some() {
+            return if self.model.is_down() { Ok(()) } else { self.check_nothing_serves() };
+        }
+        if follows_roster(step) && !self.model.is_earlier_release {
+            self.eventually(|life| life.check_terms(before))?;
+        }
         self.has_had_reader |= self.model.has_reader;
         let may_defer = self.checks == Checks::Affected && self.unchecked < INTERVAL;
         let Some(names) = affected(step, before, &self.model).filter(|_| may_defer) else {
@@ -61,6 +68,17 @@ impl Life {
     }
 }
 
+/// Returns whether a step can move keys by orders that the product derives from their earlier terms.
+fn follows_roster(step: Step) -> bool {
+    use Decision::{Drain, RenewNode, Repair};
+    match step {
+        Step::Inbox(decision) | Step::File(decision) => {
+            matches!(decision, RenewNode(_) | Repair | Drain(..))
+        }
+        _ => matches!(step, Step::Renewal(_) | Step::Kill(_) | Step::Wait),
+    }
+}
+
 /// Returns the keys to which a step can change access; `None` if everything is checked after it.
 fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
     use {Step::*, Subject::*};
@@ -76,14 +94,18 @@ fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
             };
             return Some(Name::ALL.into_iter().filter(is_affected).collect());
         }
-        Stop(_) | Start(_) | RestartCoordinator | Plan(_) | Apply(_) => {
+        Renewal(Stage::Prepare(_) | Stage::Propose | Stage::Invite(_) | Stage::Reject) => {
+            return Some(Vec::new());
+        }
+        Stop(_) | Start(_) | RestartCoordinator | Renewal(_) | Admin(..) | Stall(_) | Plan(_)
+        | Apply(_) => {
             return Some(Name::ALL.into());
         }
         Unsubmitted(_) | Withdrawn(_) | Fetch | Rewrite | ExportFile | Edit(_) | Omit(_)
         | Revert(_) | MakeAuthoritative | Check | Doctor | MistypeBackups | Erase(_) => {
             return Some(Vec::new());
         }
-        Wait | Month | Rescue(_) | Restore(_) => return None,
+        Wait | Month | Rescue(_) | Restore(_) | Recovery(_) | Kill(_) => return None,
     };
     let subjects = before.subjects(decision);
     let is_affected = |name: &Name| {

@@ -3,7 +3,7 @@
 use super::Life;
 use crate::{
     failure::{Check, Failure, Result},
-    model::COOLING_OFF,
+    model::{COOLING_OFF, Risk},
     step::{
         Committee,
         Decision::{self, *},
@@ -15,6 +15,7 @@ use std::{fs, io::Write, os::unix::fs::OpenOptionsExt};
 
 /// Committees of four, and thresholds of four, need these.
 pub(super) const CONSENT: &str = "--acknowledge-fragile --yes";
+pub(super) const REUSE: &str = "--reuse-lost-name";
 pub(super) const CUSTODIANS: [&str; 3] = ["nz", "br", "za"];
 
 impl Life {
@@ -24,9 +25,11 @@ impl Life {
             |name: Option<Name>| name.map_or(String::new(), |name| format!("--key {name}"));
         let identity = |party: Party| &self.identities[&party.to_string()];
         let absent = if self.model.does_without_member(decision) { "--allow-absent 1" } else { "" };
+        let reuse =
+            if decision.key().is_some_and(|name| self.model.is_lost(name)) { REUSE } else { "" };
         Ok(match decision {
             Create(name, scheme, committee) => {
-                format!("key create {name} {absent} {}", terms(scheme, committee))
+                format!("key create {name} {absent} {reuse} {}", terms(scheme, committee))
             }
             Import(name, scheme, committee) => {
                 // Small enough for every group, in both byte orders.
@@ -38,7 +41,7 @@ impl Life {
                     .open(self.world.path("secret"))?
                     .write_all(scalar.as_bytes())?;
                 format!(
-                    "key import {name} --from secret --scalar {absent} {}",
+                    "key import {name} --from secret --scalar {absent} {reuse} {}",
                     terms(scheme, committee)
                 )
             }
@@ -169,16 +172,10 @@ impl Life {
                 )
             }
             RenewNode(node) => {
-                let made = self
-                    .world
-                    .run(&format!("quorate-node renew --fresh --home node-{node}"))
-                    .ok()?;
-                fs::write(self.world.path("next.card"), &made.stdout)?;
-                let code = made.stderr.lines().find_map(|line| line.strip_prefix("code: "));
-                format!(
-                    "cluster renew {node} --node-file next.card --code {} --accept-no-spare --yes",
-                    code.unwrap_or_default()
-                )
+                let (code, risk) =
+                    (self.make_next_identity(node)?, self.model.shortage(node, |_| 1));
+                let consent = if risk == Risk::Absent { "" } else { "--accept-no-spare" };
+                format!("cluster renew {node} --node-file next.card --code {code} {consent} --yes")
             }
             ReplaceOperator(seat) => {
                 let (leaver, successor) =
@@ -192,13 +189,8 @@ impl Life {
         })
     }
 
-    /// With a node offline, a roster's signers cannot tell a key that was never created from a lost one.
     pub(super) fn loss_consent(&self) -> &'static str {
-        if self.model.unborn.is_empty() || self.model.away.count() == 0 {
-            ""
-        } else {
-            "--accept-lost-keys"
-        }
+        if self.model.may_hide_key() { "--accept-lost-keys" } else { "" }
     }
 
     /// The mandate fixes most of what operators state.

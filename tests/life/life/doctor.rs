@@ -23,7 +23,7 @@ impl Life {
             life.check_retired_keys(&report)?;
             Ok(report["safe"] == true)
         })?;
-        if is_safe {
+        if is_safe && self.model.recovery.is_none() {
             self.eventually(|life| life.check_access(&Name::ALL))?;
             self.eventually(Self::check_backup)?;
         }

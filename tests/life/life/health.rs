@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     failure::{Check, Failure, Result, ensure},
-    step::{Committee, Decision::*, Grantee, Name, Scope, Step, Target, User},
+    step::{Committee, Decision::*, Duty, Grantee, Name, Scope, Stage, Step, Target, User},
     world::{list, text},
 };
 use serde_json::Value;
@@ -38,13 +38,16 @@ impl Life {
     /// Returns a step that ends an absence, or a restriction that operators have meant.
     fn next_relief(&self) -> Option<Step> {
         let model = &self.model;
+        let erasures = model.unerased.minus(model.successors()).iter().map(Step::Erase);
         let starts =
-            model.away.iter().map(Step::Start).chain(model.unerased.iter().map(Step::Erase));
-        let waits = model
-            .stuck()
-            .map(Step::Veto)
-            .into_iter()
-            .chain(model.waiting.first().map(|_| Step::Wait));
+            model.away.iter().map(Step::Start).chain(erasures).chain(self.reliefs_of_procedures());
+        let waits = model.stuck().map(Step::Veto).into_iter().chain(
+            model
+                .waiting
+                .iter()
+                .find(|w| !model.is_staged(w) || model.cools_off(Stage::Continue))
+                .map(|_| Step::Wait),
+        );
         let of_keys = Name::ALL.into_iter().flat_map(|name| {
             let ends = [Scope::Everybody, Scope::Group].map(|scope| EndApproval(name, scope));
             [CancelDeletion(name), Enable(name), CloseExport(name), Grant(name, Grantee::Ann)]
@@ -64,8 +67,33 @@ impl Life {
         starts
             .chain(waits)
             .chain(decisions.map(Step::Inbox))
+            .chain(self.ends_of_renewal())
             .chain(date)
             .find(|step| model.is_possible(*step))
+    }
+
+    /// Returns the steps that finish a recovery, and end what administrators have put in a renewal's way.
+    fn reliefs_of_procedures(&self) -> Vec<Step> {
+        let model = &self.model;
+        let mut steps = Vec::from_iter(model.recovery.iter().map(|r| Step::Recovery(r.next)));
+        for node in model.nodes.iter() {
+            let canary = model.has_bad_canary(node).then_some(Duty::SignCanary);
+            let duties = Name::ALL.into_iter().map(Duty::Thaw).chain(canary);
+            steps.extend(duties.map(|duty| Step::Admin(node, duty)));
+        }
+        steps
+    }
+
+    /// Returns the steps that see a proposed renewal through, or else give it up.
+    fn ends_of_renewal(&self) -> Vec<Step> {
+        let model = &self.model;
+        let Some(renewal) = model.renewal.filter(|renewal| renewal.next != Stage::Propose) else {
+            let is_open = model.unerased.and(model.successors()).count() > 0;
+            return Vec::from_iter(is_open.then_some(Step::Renewal(Stage::Continue)));
+        };
+        let next = model.obstacle(renewal.next).is_none().then_some(renewal.next);
+        let stages = next.into_iter().chain([Stage::Reject]).map(Step::Renewal);
+        stages.chain([Step::Veto(renewal.roster())]).collect()
     }
 
     /// Returns a warning whose advice is yet to be followed. Fails if only others are left.
@@ -99,6 +127,9 @@ impl Life {
                 let report =
                     self.world.run(&format!("quorate --home {} share status", self.operator()));
                 let Some(advised) = commands(&report.stdout).next() else { return Ok(()) };
+                if advised.starts_with("cluster replace") {
+                    return self.finish_replacement(advised);
+                }
                 format!("{advised} {CONSENT}")
             }
             ["share", ..] | ["cluster", "apply"] => {
@@ -112,6 +143,10 @@ impl Life {
             }
             ["order", "approve", id] => format!("order approve {id} --yes"),
             ["order", "again", id, ..] => format!("order again {id}"),
+            // Operators no longer want what was to follow an overtaken order.
+            ["order", "waiting", ..] if finding["about"] == "dropped" => {
+                return self.veto_id(text(&finding["fields"]["vetoable"]));
+            }
             ["key", "show", ..] => return self.finish_deletions(finding),
             // Each deletion that is left is meant, and only needs its time.
             ["key", "cancel-deletion", ..] => return Ok(()),
@@ -121,6 +156,9 @@ impl Life {
                     (Err(_), Some(key)) => format!("share refresh {key} {CONSENT}"),
                     (result, _) => return result,
                 }
+            }
+            ["recovery", ..] => {
+                advised.replace("DIR", self.recoveries.last().map_or("", |last| &last.folder))
             }
             ["cluster", "seal", ..] => self.command(Seal)?,
             ["mandate", "give", ..] => {
@@ -159,6 +197,15 @@ impl Life {
         // Each signer runs these.
         if matches!(words[..], ["mandate" | "cluster", "renew", ..]) {
             self.world.quorate(&self.operator(), &line).ok()?;
+        }
+        Ok(())
+    }
+
+    fn finish_replacement(&self, advised: &str) -> Result {
+        for home in self.homes(None) {
+            if self.world.quorate(&home, &format!("{advised} --yes")).ok()?.json()["done"] == true {
+                break;
+            }
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ impl Life {
     }
 }
 
-fn check_refused(ran: &Ran) -> Result {
+pub(super) fn check_refused(ran: &Ran) -> Result {
     // A panic or a signal is no refusal.
     ensure!((1..WAITS).contains(&ran.code), Command, "this is not refused: {ran:?}");
     Ok(())

@@ -1,12 +1,12 @@
 //! The ways on which a decision gets its signatures.
 
-use super::Life;
+use super::{Life, commands::REUSE, mistakes::check_refused};
 use crate::{
     failure::{Result, ensure},
     model::{Forecast, Subject},
     step::{
         Decision::{self, *},
-        Step,
+        Name, Step,
     },
     world::{Ran, list, text, users::MESSAGE},
 };
@@ -19,6 +19,10 @@ impl Life {
     pub(super) fn decide(&mut self, step: Step, decision: Decision) -> Result {
         let is_holders = matches!(step, Step::Holder(_));
         let waits = !is_holders && self.model.must_wait(decision);
+        if matches!(decision, Create(name, ..) | Import(name, ..) if self.model.is_lost(name)) {
+            let unaware = self.command(decision)?.replace(REUSE, "");
+            check_refused(&self.world.quorate(&self.operator(), &unaware))?;
+        }
         let (id, ran) = match step {
             Step::Holder(_) => {
                 (None, self.world.quorate("client", &self.holders_command(decision)?))
@@ -27,7 +31,7 @@ impl Life {
             _ => self.use_inbox(decision)?,
         };
         // A rule that waits is on the board, and its command is done.
-        let is_announced = waits && !is_posting(decision);
+        let is_announced = waits && !decision.is_posting();
         let ran = ran.exits(if is_announced { &[WAITS] } else { self.done(decision) })?;
         if waits {
             let id = if is_announced { ran.digits_after("order veto ")? } else { ran.order()? };
@@ -78,12 +82,7 @@ impl Life {
         let alone = |home: &str| Ok((None, self.world.quorate(home, &line)));
         match decision {
             FreezeAlone(_) => return alone(&first),
-            Thaw(target)
-                if self.model.freezes[&target]
-                    .is_some_and(|lone| first == format!("operator-{}", lone.author)) =>
-            {
-                return alone(&first);
-            }
+            Thaw(_) if self.lifts_alone(&first, decision) => return alone(&first),
             RenewMandate => {
                 self.world.quorate(&first, &line).exits(self.done(decision))?;
                 return alone(&second);
@@ -116,6 +115,12 @@ impl Life {
             );
         }
         Ok((Some(id), ran))
+    }
+
+    /// The author of an unconfirmed freeze lifts it without a proposal.
+    fn lifts_alone(&self, home: &str, decision: Decision) -> bool {
+        let Thaw(target) = decision else { return false };
+        self.model.freezes[&target].is_some_and(|lone| home == format!("operator-{}", lone.author))
     }
 
     /// Runs a command that goes on once somebody else has approved.
@@ -179,8 +184,16 @@ impl Life {
         Ok(ran)
     }
 
+    pub(super) fn stall(&mut self, name: Name) -> Result {
+        let to = self.model.keys[&name].newest().committee.raised();
+        check_refused(&self.submit_files(Move(name, to))?)?;
+        self.model.foresee(Step::Stall(name));
+        Ok(())
+    }
+
     pub(super) fn withdraw(&self, decision: Decision) -> Result {
-        let ([author, _], done) = (self.homes(Some(decision)), self.done(Seal));
+        let ([first, second], done) = (self.homes(Some(decision)), self.done(Seal));
+        let author = if self.lifts_alone(&first, decision) { second } else { first };
         let id = self.world.quorate(&author, &self.command(decision)?).exits(done)?.order()?;
         self.world
             .quorate(&author, &format!("order reject {id} --reason mistake"))
@@ -189,6 +202,12 @@ impl Life {
     }
 
     pub(super) fn veto(&mut self, decision: Decision) -> Result {
+        self.veto_orders(decision)?;
+        self.note_veto(decision);
+        Ok(())
+    }
+
+    pub(super) fn veto_orders(&self, decision: Decision) -> Result {
         self.veto_id(&self.id_of(decision))?;
         if matches!(decision, Drain(..)) {
             // Each key's orders wait by themselves.
@@ -205,7 +224,6 @@ impl Life {
                 }
             }
         }
-        self.note_veto(decision);
         Ok(())
     }
 
@@ -266,9 +284,4 @@ impl Life {
         let [from, to] = [from, to].map(|home| self.world.path(home).join("roster.json"));
         Ok(fs::copy(from, to).map(drop)?)
     }
-}
-
-/// Returns whether a decision that can wait does so on the board, without an announcement.
-pub(super) fn is_posting(decision: Decision) -> bool {
-    matches!(decision, EndCoolingOff(_) | EndApproval(..) | EndHybrid | EndOwner | GiveMandate(_))
 }

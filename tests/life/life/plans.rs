@@ -2,7 +2,7 @@
 
 use super::{
     Life,
-    orders::{UNPROVEN, WAITS, is_posting},
+    orders::{UNPROVEN, WAITS},
     shown::concerns,
 };
 use crate::{
@@ -101,7 +101,7 @@ impl Life {
             _ => None,
         };
         let ran = self.apply_as(1).exits(match waiting {
-            Some(rule) if is_posting(rule) && !self.model.is_whole() => &[WAITS, UNPROVEN],
+            Some(rule) if rule.is_posting() && !self.model.is_whole() => &[WAITS, UNPROVEN],
             Some(_) => &[WAITS],
             None if plan.blocked.is_empty() => self.done(Seal),
             None if self.model.unborn.is_empty() => &[FAILED, UNPROVEN],
@@ -196,7 +196,7 @@ impl Life {
                 && subjects.insert(self.model.subjects(decision))
             {
                 let waits = self.waiting.iter().any(|(waiting, _)| *waiting == decision);
-                self.expect(decision, None, waits && !is_posting(decision));
+                self.expect(decision, None, waits && !decision.is_posting());
             }
         }
     }

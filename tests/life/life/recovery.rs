@@ -1,13 +1,26 @@
-//! Rescues and restores, by the steps of `docs/recover/disaster-recovery.md`.
+//! Rescues and restores, by the steps of `docs/recover/offline-recovery.md`.
 
-use super::{Life, commands::CUSTODIANS, reports::committee};
+use super::{Life, commands::CUSTODIANS, mistakes::check_refused, reports::committee};
 use crate::{
-    failure::Result,
-    model::Subject,
-    step::{Confirm, Name, Nodes, Party, Scope, Setting},
+    failure::{Result, ensure},
+    model::Recovery,
+    step::{Choice, Confirm, Name, Node, Phase, Source, Step, Victim},
     world::{list, text},
 };
+use serde_json::Value;
 use std::fs;
+
+/// What people have noted of a recovery.
+#[derive(Clone, Default)]
+pub(super) struct Papers {
+    pub(super) folder: String,
+    /// The new nodes' codes.
+    codes: String,
+    /// The plan's code.
+    digits: String,
+    /// The command that both operators confirm with.
+    pub(super) confirmation: String,
+}
 
 impl Life {
     pub(super) fn fetch(&mut self) -> Result {
@@ -23,53 +36,163 @@ impl Life {
         Ok(())
     }
 
-    pub(super) fn rescue(&mut self, confirm: Confirm) -> Result {
-        let disks = self.model.running();
-        self.model.recover();
-        self.recover(disks, "", confirm)
+    /// Takes all stages in a row.
+    pub(super) fn recover(&mut self, source: Source, confirm: Confirm) -> Result {
+        for phase in [Phase::Plan(source), Phase::Sign, Phase::Deal, Phase::Run] {
+            self.take_phase(phase)?;
+        }
+        if confirm == Confirm::AfterEnablingKeys {
+            for (name, _) in self.model.keys.iter().filter(|(_, key)| !key.is_disabled) {
+                self.order(&format!("key enable {name}"))?.ok()?;
+            }
+        }
+        self.confirm_first()?;
+        self.confirm_last()
     }
 
-    pub(super) fn restore(&mut self, confirm: Confirm) -> Result {
-        self.model.restore();
-        self.world.stop_all();
-        self.discard("coordinator")?;
-        let (name, address) = (self.file("coordinator"), self.world.address()?);
-        self.world.run(&format!("quorate-coordinator init --home coordinator --name {name} {address} --public-out {name}.card")).ok()?;
-        self.recover(Nodes::default(), &format!("copy --coordinator-file {name}.card"), confirm)
+    pub(super) fn take_phase(&mut self, phase: Phase) -> Result {
+        match phase {
+            Phase::Plan(source) => self.plan_recovery(source),
+            Phase::Sign => self.sign_recovery(),
+            Phase::Deal => self.deal(),
+            Phase::Run => self.run_recovery(None),
+            Phase::FirstConfirm => self.confirm_first(),
+            Phase::LastConfirm => self.confirm_last(),
+        }
     }
 
-    fn recover(&mut self, disks: Nodes, sources: &str, confirm: Confirm) -> Result {
-        // The last signer of orders plans, since that home has kept them with all their signatures.
-        let ([signer, planner], folder) = (self.homes(None), self.file("recovery"));
-        let codes = self.prepare_nodes(disks)?;
-        // The model says what may be lost, and the checks that follow find any other loss.
-        let plan = format!(
-            "recovery plan offers {sources} --out {folder} --accept-lost-keys --acknowledge-fragile"
-        );
-        let digits = self
-            .world
-            .run(&format!("quorate --home {planner} {plan}"))
-            .ok()?
-            .digits_after("recovery ")?;
-        self.world
-            .quorate(
-                &signer,
-                &format!("recovery sign {folder} --node-codes {codes} --accept-lost-keys --yes"),
-            )
-            .ok()?;
+    pub(super) fn recovery(&self) -> (Recovery, Papers) {
+        self.model.recovery.clone().zip(self.recoveries.last().cloned()).expect("it is planned")
+    }
+
+    /// The last signer of orders plans, since that home has kept them with all their signatures.
+    fn plan_recovery(&mut self, source: Source) -> Result {
+        if let Some(node) = self.model.dead_node() {
+            self.call_off_replacement(node)?;
+        }
+        self.model.foresee(Step::Recovery(Phase::Plan(source)));
+        self.waiting.clear();
+        self.recoveries.push(Papers { folder: self.file("recovery"), ..Papers::default() });
+        let (recovery, Papers { folder, .. }) = self.recovery();
+        let codes = self.prepare_nodes()?;
+        let mut line =
+            format!("recovery plan offers {} --out {folder}", self.further_sources(&recovery)?);
+        if self.model.may_break_owner_rule() {
+            line += " --danger-concentrated";
+        }
+        if matches!(source, Source::Disks(_)) && !recovery.losses.is_empty() {
+            check_refused(&self.world.quorate(&self.operator(), &line))?;
+        }
+        let plan = self.world.quorate(&self.operator(), &(line + &consent(&recovery))).ok()?.json();
+        let papers = self.recoveries.last_mut().expect("it is planned");
+        (papers.codes, papers.digits) = (codes, format!("{:.16}", text(&plan["recovery"])));
+        self.discard("copy")?;
+        self.check_plan(&plan, &recovery)
+    }
+
+    /// Makes new homes and their offers, and returns their codes.
+    fn prepare_nodes(&mut self) -> Result<String> {
+        let old = format!("{}.old", self.recovery().1.folder);
+        for folder in [&old, "offers"] {
+            self.discard(folder)?;
+            fs::create_dir(self.world.path(folder))?;
+        }
+        let mut codes = Vec::new();
         for node in self.model.nodes.iter() {
-            let from = if disks.has(node) { format!("--from old/{node}") } else { String::new() };
+            let (home, disks) = (format!("node-{node}"), self.disks_of(node));
+            self.world.stop_server(&home);
+            fs::rename(self.world.path(&home), self.world.path(&format!("{old}/{node}")))?;
+            let source = if disks.is_empty() { self.world.place(node)? } else { disks };
+            let line = format!(
+                "quorate-node recovery prepare --home {home} {source} --out offers/{node}.qvol"
+            );
+            codes.push(self.world.run(&line).ok()?.digits_after("code ")?);
+        }
+        Ok(codes.join(","))
+    }
+
+    /// Returns the options that name a node's old homes.
+    fn disks_of(&self, node: Node) -> String {
+        let (recovery, _) = self.recovery();
+        let sets = self.recoveries.iter().rev().zip([recovery.disks, recovery.late_disks]);
+        let own = sets.filter(|(_, disks)| disks.has(node));
+        own.map(|(papers, _)| format!("--from {}.old/{node}", papers.folder))
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// Returns the arguments that a plan needs beside the offers.
+    fn further_sources(&mut self, recovery: &Recovery) -> Result<String> {
+        match recovery.source {
+            Source::Disks(_) => Ok(String::new()),
+            Source::Backup => {
+                self.world.stop_all();
+                self.discard("coordinator")?;
+                let (name, address) = (self.file("coordinator"), self.world.address()?);
+                self.world.run(&format!("quorate-coordinator init --home coordinator --name {name} {address} --public-out {name}.card")).ok()?;
+                Ok(format!("copy --coordinator-file {name}.card"))
+            }
+            Source::LateDisks(choice) => {
+                let mut options = String::new();
+                options.extend(recovery.adopted.iter().map(|name| format!(" --adopt {name}")));
+                let guide = self.read(&format!("recovery plan offers {options}"))?;
+                let chosen = list(&guide["clashes"])
+                    .filter(|key| key["current"] == (choice == Choice::Newer));
+                options.extend(chosen.map(|key| format!(" --choose {}", text(&key["id"]))));
+                Ok(options)
+            }
+        }
+    }
+
+    /// The plan saves exactly the model's versions, and names the keys for which disks are missing.
+    fn check_plan(&mut self, plan: &Value, recovery: &Recovery) -> Result {
+        let is_saved = |name: Name, number: u32| {
+            list(&plan["saved"]).any(|v| v["key"] == name.to_string() && v["version"] == number)
+        };
+        if recovery.may_lack_seal {
+            self.model
+                .void(|name, v| recovery.destroyed.contains(&v.birth) && !is_saved(name, v.number));
+        }
+        for (name, number, _) in self.model.living() {
+            ensure!(
+                is_saved(name, number),
+                Terms,
+                "the plan lacks {name} version {number}: {plan}"
+            );
+        }
+        let named = [&plan["lost"], &plan["only_ordered"], &plan["doubts"]["unbelieved_keys"]];
+        let is_named =
+            |name: &Name| named.iter().any(|keys| keys.to_string().contains(&name.to_string()));
+        let is_told =
+            !matches!(recovery.source, Source::Disks(_)) || recovery.losses.iter().all(is_named);
+        ensure!(is_told, Terms, "the plan does not report {:?} as lost: {plan}", recovery.losses);
+        // Only the planner's home can know of a key that is newer than the backup.
+        self.model.lost.retain(|name| is_named(name) || !recovery.losses.contains(name));
+        Ok(())
+    }
+
+    fn sign_recovery(&mut self) -> Result {
+        let (recovery, Papers { folder, codes, .. }) = self.recovery();
+        let line =
+            format!("recovery sign {folder} --node-codes {codes} --yes{}", consent(&recovery));
+        self.world.quorate(&self.homes(None)[0], &line).ok()?;
+        self.model.foresee(Step::Recovery(Phase::Sign));
+        Ok(())
+    }
+
+    fn deal(&mut self) -> Result {
+        let (recovery, Papers { folder, digits, .. }) = self.recovery();
+        for node in self.model.nodes.iter() {
+            let from = self.disks_of(node);
             self.world.run(&format!("quorate-node recovery deal {folder} --home node-{node} {from} --consent {digits}")).ok()?;
             self.world.start_server(&format!("node-{node}"));
         }
-        if disks.count() == 0 {
+        if recovery.source == Source::Backup {
             for name in &CUSTODIANS[..2] {
                 let page = format!("seeds-{}/{name}.page", self.copied_generation);
-                self.world
-                    .run(&format!(
-                        "quorate custodian deal {folder} --paper {page} --consent {digits}"
-                    ))
-                    .ok()?;
+                let line =
+                    format!("quorate custodian deal {folder} --paper {page} --consent {digits}");
+                self.world.run(&line).ok()?;
             }
             let operators = self.model.operators.map(|operator| format!("operator-{operator}"));
             let homes = self.identities.keys().chain(&operators).map(String::as_str);
@@ -80,20 +203,22 @@ impl Life {
             self.applications.clear();
         }
         self.world.wait_until_idle();
-        self.eventually(|life| {
-            life.world.quorate(&planner, &format!("recovery run {folder}")).ok()
-        })?;
-        let has_lost_signer = disks.count() == 0 && self.model.operators != [1, 2, 3];
-        let dropped =
-            if has_lost_signer { self.ended_restrictions(&folder) } else { String::new() };
-        self.confirm(&format!("{folder}{dropped}"), confirm)?;
-        self.waiting.clear();
-        self.discard("copy")?;
+        self.model.foresee(Step::Recovery(Phase::Deal));
+        Ok(())
+    }
+
+    pub(super) fn run_recovery(&mut self, victim: Option<Victim>) -> Result {
+        let (planner, absent) = (self.operator(), self.model.away.count());
+        let line = format!("recovery run {} --allow-absent {absent}", self.recovery().1.folder);
+        if let Some(victim) = victim {
+            self.kill_during(&planner, &line, victim)?;
+        }
+        self.eventually(|life| life.world.quorate(&planner, &line).ok())?;
+        self.follow_committees()?;
+        self.model.foresee(victim.map_or(Step::Recovery(Phase::Run), Step::Kill));
         self.expected.push(("recovery", None));
         self.open_applications()?;
-        self.wait_for_nodes()?;
-        self.follow_committees()?;
-        self.resolve_doubts()
+        self.wait_for_nodes()
     }
 
     /// Finds out which of the committees that the model allows each version has got.
@@ -113,121 +238,11 @@ impl Life {
         }
         Ok(())
     }
+}
 
-    /// Makes new homes and their offers, and returns their codes.
-    fn prepare_nodes(&mut self, disks: Nodes) -> Result<String> {
-        for folder in ["old", "offers"] {
-            self.discard(folder)?;
-            fs::create_dir(self.world.path(folder))?;
-        }
-        let mut codes = Vec::new();
-        for node in self.model.nodes.iter() {
-            let (home, old) = (format!("node-{node}"), format!("old/{node}"));
-            self.world.stop_server(&home);
-            fs::rename(self.world.path(&home), self.world.path(&old))?;
-            let source =
-                if disks.has(node) { format!("--from {old}") } else { self.world.place(node)? };
-            let line = format!(
-                "quorate-node recovery prepare --home {home} {source} --out offers/{node}.qvol"
-            );
-            codes.push(self.world.run(&line).ok()?.digits_after("code ")?);
-        }
-        Ok(codes.join(","))
-    }
-
-    /// A restore lists an ended restriction again if a signer of its end has left. Operators read the
-    /// list before they confirm. Returns the options with which they drop those.
-    fn ended_restrictions(&self, folder: &str) -> String {
-        let shown = self.world.quorate(&self.operator(), &format!("recovery confirm {folder}"));
-        let lines = shown.stderr.lines().skip_while(|line| !line.contains("--drop takes")).skip(1);
-        let (mut entry, mut options) = (String::new(), String::new());
-        for line in lines.take_while(|line| line.starts_with(' ')).map(str::trim) {
-            match line.strip_prefix("order ").and_then(|rest| rest.split_once(',')) {
-                Some((id, _)) if self.has_ended(&std::mem::take(&mut entry)) => {
-                    options += &format!(" --drop {id}")
-                }
-                Some(_) => {}
-                None => entry += line,
-            }
-        }
-        options
-    }
-
-    fn has_ended(&self, entry: &str) -> bool {
-        let key = Name::ALL.into_iter().find(|name| entry.contains(&name.to_string()));
-        let scope = if entry.contains("group web") { Scope::Group } else { Scope::Everybody };
-        let setting = match key {
-            _ if entry.starts_with("freeze") => {
-                return !self
-                    .model
-                    .freezes
-                    .keys()
-                    .any(|target| entry.contains(&format!("{target:?}")));
-            }
-            _ if entry.starts_with("COOLING-OFF") => Setting::CoolingOff(key),
-            _ if entry.starts_with("require hybrid") => Setting::HybridRule,
-            _ if entry.starts_with("keys need one") => Setting::OwnerRule,
-            _ if entry.starts_with("a refresh") => Setting::RefreshRule,
-            Some(name) => Setting::Approval(name, scope),
-            None => return false,
-        };
-        !self.model.has(setting)
-    }
-
-    fn confirm(&mut self, arguments: &str, confirm: Confirm) -> Result {
-        if confirm == Confirm::AfterEnablingKeys {
-            for (name, _) in self.model.keys.iter().filter(|(_, key)| !key.is_disabled) {
-                self.order(&format!("key enable {name}"))?.ok()?;
-            }
-        }
-        // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
-        let ([first, last], line) =
-            (self.homes(None), format!("recovery confirm {arguments} --yes"));
-        self.world.quorate(&first, &line).exits(&[0, 4])?;
-        let report = self.world.quorate(&last, &line).ok()?.json();
-        // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.
-        if list(&report["untaken_withdrawals"]).next().is_some() && !self.model.doubts.is_empty() {
-            for (name, key) in &mut self.model.keys {
-                key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());
-            }
-        }
-        Ok(())
-    }
-
-    /// A withdrawal that was only signed, or is newer than the backup, acts if a source has it. The
-    /// model takes that loss from the reports. It takes no gain, and no loss of a key.
-    fn resolve_doubts(&mut self) -> Result {
-        for subject in self.model.doubts.clone() {
-            match subject {
-                Subject::Grants(name) if self.model.keys.contains_key(&name) => {
-                    let granted = self.granted(name)?;
-                    self.model.key_mut(name).grants.retain(|to| granted.contains(to));
-                }
-                Subject::State(name) if self.model.keys.contains_key(&name) => {
-                    let listed = self.read(&format!("key list --prefix {name}"))?;
-                    self.model.key_mut(name).is_disabled |= listed[0]["state"] == "disabled";
-                }
-                Subject::Group => {
-                    let group = &self.read("group list")?[0];
-                    let parties = list(&group["members"]).chain(list(&group["issuers"]));
-                    let names: Vec<&str> = parties.map(|party| text(&party["name"])).collect();
-                    self.model.members.retain(|party| names.contains(&&*party.to_string()));
-                    self.model.release_leavers();
-                }
-                Subject::Clients => {
-                    let clients = self.read("client list")?;
-                    for party in Party::ALL.into_iter().skip(1) {
-                        let identity = &self.identities[&party.to_string()];
-                        if list(&clients).any(|client| {
-                            client["revoked"] == true && identity.ends_with(text(&client["key"]))
-                        }) {
-                            self.model.revoked.insert(party);
-                        }
-                    }
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
+/// Returns the options with which signers accept the risks that the model expects, and no others.
+fn consent(recovery: &Recovery) -> String {
+    let keys = if recovery.losses.is_empty() { "" } else { " --accept-lost-keys" };
+    let seal = if recovery.may_lack_seal { " --accept-lost-seal" } else { "" };
+    format!("{keys}{seal}")
 }

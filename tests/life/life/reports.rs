@@ -1,6 +1,6 @@
 //! The invariants about reports: every decision is in the feed, and the status agrees with the model.
 
-use super::{Life, orders::is_posting};
+use super::{Life, machines::LOCAL_REASON};
 use crate::{
     failure::{Result, ensure},
     model::Waiting,
@@ -34,7 +34,7 @@ impl Life {
     }
 
     pub(super) fn expect_in_effect(&mut self, decision: Decision) {
-        if !is_posting(decision) {
+        if !decision.is_posting() {
             self.expect(decision, Some(self.id_of(decision)), false);
         }
     }
@@ -156,7 +156,10 @@ impl Life {
         let about = |subject: &'static str| {
             list(&status["findings"]).filter(move |f| f["about"] == subject).map(Value::to_string)
         };
-        let freezes: Vec<String> = about("freezes").collect();
+        let (local, freezes): (Vec<String>, _) =
+            about("freezes").partition(|f| f.contains(LOCAL_REASON));
+        let frozen = model.keys.values().filter(|key| key.frozen_at.minus(model.away).count() > 0);
+        ensure!(local.len() == frozen.count(), Status, "administrators' freezes are {local:?}");
         for target in model.freezes.keys() {
             ensure!(
                 freezes.iter().any(|f| f.contains(&format!("{target:?}"))),

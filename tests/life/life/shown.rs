@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 impl Life {
     pub(super) fn check_shown(&self, id: &str, plan: &Forecast) -> Result {
         let model = &self.model;
-        if model.is_earlier_release || !model.waiting.is_empty() {
+        if model.is_earlier_release || !model.waiting.is_empty() || model.recovery.is_some() {
             return Ok(());
         }
         let shown = self.read(&format!("order pending {id}"))?["diff"].take();

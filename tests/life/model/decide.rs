@@ -1,8 +1,6 @@
 //! What decisions do. A loss acts at once, and a gain waits for the cooling-off.
 
-use super::{
-    Key, LONE_FREEZE, LoneFreeze, Mandate, Model, Rotation, Subject, Version, WEEK, Waiting,
-};
+use super::{Key, LONE_FREEZE, LoneFreeze, Mandate, Model, Rotation, Subject, WEEK, Waiting};
 use crate::step::{
     Committee,
     Decision::{self, *},
@@ -13,6 +11,9 @@ impl Model {
     /// Takes a decision that has all its signatures, and has reached the nodes.
     pub(crate) fn decide(&mut self, decision: Decision, is_holders: bool) {
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
+        if let RenewNode(node) = decision {
+            self.copied = self.copied.without(node);
+        }
         let rivals = self.rivals(decision);
         for waiting in &mut self.waiting {
             waiting.is_contested |= rivals.contains(&waiting.decision);
@@ -29,7 +30,11 @@ impl Model {
         }
         let signed = Waiting { is_contested: !rivals.is_empty(), ..self.signed(decision) };
         if is_holders || !self.must_wait(decision) {
-            return self.apply(signed);
+            self.apply(signed);
+            if let (true, Create(name, ..) | Rotate(name)) = (is_holders, decision) {
+                self.allow_absences(name, self.keys[&name].newest().committee.mandated_absences());
+            }
+            return;
         }
         let after = self.after(decision);
         self.members.retain(|member| after.members.contains(member));
@@ -161,12 +166,13 @@ impl Model {
         self.living().filter(move |(.., v)| v.committee.nodes.has(node)).map(|(name, ..)| name)
     }
 
-    fn signed(&self, decision: Decision) -> Waiting {
+    pub(super) fn signed(&self, decision: Decision) -> Waiting {
         Waiting {
             decision,
             signers: self.signers(Some(decision)),
             since: self.now,
             is_contested: false,
+            is_stranded: false,
         }
     }
 
@@ -182,17 +188,19 @@ impl Model {
     }
 
     /// Puts a decision into effect.
-    pub(crate) fn apply(&mut self, Waiting { decision, signers, since, .. }: Waiting) {
+    pub(crate) fn apply(&mut self, Waiting { decision, signers, since, is_stranded, .. }: Waiting) {
         if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
             self.key_mut(name).apply(decision, since);
         }
         match decision {
             Freeze(Target::Dealings(node)) | FreezeAlone(Target::Dealings(node)) => {
-                self.suspects = self.suspects.with(node);
+                (self.suspects, self.copied) = (self.suspects.with(node), self.copied.with(node));
             }
             RemoveNode(node) | ReplaceNode(node) | RenewNode(node) => {
                 self.suspects = self.suspects.without(node);
                 self.unerased = self.unerased.without(node);
+                self.canaries.remove(&node);
+                self.copy.iter_mut().for_each(|copy| copy.away = copy.away.with(node));
             }
             _ => {}
         }
@@ -204,17 +212,20 @@ impl Model {
             }
             Rotate(name) => self.add_version(name, self.keys[&name].newest().committee),
             Refresh(name) | ScheduleRefresh(name) => {
-                self.reshare(|key, v| (key == name).then_some(v.committee))
+                let absent = self.keys[&name].newest().committee.nodes.and(self.away).count();
+                self.reshare(|key, v| (key == name).then_some((v.committee, absent)));
             }
-            Move(name, to) => self.reshare(|key, _| (key == name).then_some(to)),
-            Drain(from, to) => self.reshare(|_, Version { committee, .. }| {
-                let nodes = committee.nodes.without(from).with(to);
-                committee.nodes.has(from).then_some(Committee { nodes, ..*committee })
+            Move(name, to) => self.reshare(|key, _| (key == name).then_some((to, 0))),
+            Drain(from, to) => self.follow(|version| {
+                let Committee { threshold, nodes } = version.terms();
+                nodes
+                    .has(from)
+                    .then(|| Committee { threshold, nodes: nodes.without(from).with(to) })
             }),
-            Repair => {
-                let node = self.node_to_repair();
-                self.reshare(|_, v| v.is_damaged(node).then_some(v.committee));
-            }
+            Repair => match self.node_to_repair() {
+                None => self.follow(|v| v.is_damaged(None).then(|| v.terms())),
+                node => self.reshare(|_, v| v.is_damaged(node).then_some((v.committee, 0))),
+            },
             AddClient(party) => _ = self.clients.insert(party),
             Revoke(party) => {
                 self.revoked.insert(party);
@@ -238,8 +249,7 @@ impl Model {
             }
             NameReader | EndReader => self.has_reader = decision == NameReader,
             GiveMandate(committee) => {
-                self.mandate =
-                    Some(Mandate { signers: signers.into(), committee, is_stranded: false })
+                self.mandate = Some(Mandate { signers: signers.into(), committee, is_stranded })
             }
             RenewMandate => self.mandate.iter_mut().for_each(|m| m.signers.extend(signers)),
             EndMandate => self.mandate = None,
@@ -248,7 +258,8 @@ impl Model {
             RenewNode(node) => {
                 self.change_roster(decision);
                 self.unerased = self.unerased.with(node);
-                self.reshare(|_, v| v.committee.nodes.has(node).then_some(v.committee));
+                self.follow(|v| v.committee.nodes.has(node).then(|| v.terms()));
+                self.revive_schedules();
                 if let Some(mandate) = self.mandate.as_mut().filter(|m| m.committee.nodes.has(node))
                 {
                     mandate.signers = signers.into();
@@ -259,91 +270,6 @@ impl Model {
         }
         if matches!(decision, Join(_) | Leave(_)) {
             self.bound = self.members.clone();
-        }
-    }
-
-    pub(crate) fn add_version(&mut self, name: Name, committee: Committee) {
-        self.births += 1;
-        let (birth, holders, replaced) =
-            (self.births, committee.nodes.minus(self.away), Nodes::default());
-        let key = self.key_mut(name);
-        let number = key.versions.last().map_or(1, |newest| newest.number + 1);
-        key.versions.push(Version {
-            birth,
-            number,
-            committee,
-            holders,
-            absentee: committee.nodes.minus(holders).iter().next(),
-            replaced,
-            deletion: None,
-            former: Vec::new(),
-            stragglers: Nodes::default(),
-            alternatives: Vec::new(),
-        });
-        let yearly = key.rotation.filter(|rotation| rotation.is_yearly);
-        key.rotation = yearly.map(|rotation| Rotation { is_disturbed: true, ..rotation });
-    }
-
-    /// Gives new shares to each version for which `target` names a committee.
-    pub(super) fn reshare(&mut self, target: impl Fn(Name, &Version) -> Option<Committee>) {
-        for (name, key) in &mut self.keys {
-            for version in &mut key.versions {
-                let Some(committee) = target(*name, version) else { continue };
-                let copies = self.copy.iter_mut().filter_map(|copy| copy.keys.get_mut(name));
-                for copy in
-                    copies.flat_map(|key| &mut key.versions).filter(|v| v.birth == version.birth)
-                {
-                    copy.alternatives.push(committee);
-                }
-                version.former.push(std::mem::replace(&mut version.committee, committee));
-                version.holders = committee.nodes.minus(self.away);
-                (version.replaced, version.absentee) = (Nodes::default(), None);
-            }
-        }
-    }
-
-    fn change_roster(&mut self, decision: Decision) {
-        // The manual says to fetch again: an older copy names parties that have left.
-        self.copy = None;
-        self.keys.values_mut().for_each(|key| key.export = None);
-        if !matches!(decision, AddNode(_) | Seal) {
-            for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
-                let was_member = |node: &Node| version.former.iter().any(|c| c.nodes.has(*node));
-                version.stragglers =
-                    self.away.iter().filter(was_member).fold(version.stragglers, Nodes::with);
-            }
-        }
-        match decision {
-            AddNode(node) => {
-                (self.nodes, self.indices) = (self.nodes.with(node), self.indices.with(node))
-            }
-            RemoveNode(node) => {
-                self.nodes = self.nodes.without(node);
-                self.retire(node);
-            }
-            ReplaceNode(node) => self.retire(node),
-            ReplaceOperator(seat) => {
-                let leaver = self.operators[seat];
-                self.operators[seat] = self.operators.into_iter().fold(0, usize::max) + 1;
-                self.freezes.retain(|_, lone| lone.is_none_or(|freeze| freeze.author != leaver));
-            }
-            _ => {}
-        }
-    }
-
-    fn retire(&mut self, node: Node) {
-        self.away = self.away.without(node);
-        if let Some(mandate) = &mut self.mandate {
-            mandate.is_stranded |= mandate.committee.nodes.has(node);
-        }
-        for key in self.keys.values_mut() {
-            if let Some(rotation) = &mut key.rotation {
-                rotation.is_disturbed |= rotation.committee.nodes.has(node);
-            }
-            for version in key.versions.iter_mut().filter(|v| v.committee.nodes.has(node)) {
-                version.holders = version.holders.without(node);
-                (version.replaced, version.absentee) = (version.replaced.with(node), None);
-            }
         }
     }
 }
@@ -363,6 +289,8 @@ impl Key {
             rotation: None,
             has_former_schedule: false,
             has_refreshes: false,
+            frozen_at: Nodes::default(),
+            is_move_ordered: false,
             is_overruled: false,
             may_skip_numbers: false,
         }
@@ -376,7 +304,7 @@ impl Key {
                 self.has_former_schedule = false;
                 let (is_yearly, committee) =
                     (matches!(decision, StartRotation(_)), self.newest().committee);
-                self.rotation = Some(Rotation { is_disturbed: false, is_yearly, since, committee });
+                self.rotation = Some(Rotation::new(committee, since, is_yearly));
             }
             EndRotation(_) => self.rotation = None,
             ScheduleRefresh(_) => self.has_refreshes = true,

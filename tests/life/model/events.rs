@@ -1,7 +1,7 @@
-//! What time and recoveries do.
+//! What each step does, and what time does.
 
 use super::{Hours, MONTH, Model, WAIT, Waiting};
-use crate::step::{Course, Decision, Name, Node, Scope, Step, Target};
+use crate::step::{Course, Decision, Name, Node, Phase, Source, Stage, Step, Victim};
 
 impl Model {
     /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
@@ -28,11 +28,15 @@ impl Model {
                 self.enact(Decision::StartBackups);
                 self.is_backup_mistyped = true;
             }
+            Step::Erase(node) if self.successors().has(node) => {}
             Step::Erase(node) => self.unerased = self.unerased.without(node),
             Step::Holder(decision) => self.decide(decision, true),
             Step::Unsubmitted(decision) => self.leave_unsubmitted(decision),
             Step::Withdrawn(_) | Step::RestartCoordinator => {}
-            Step::Veto(decision) => self.waiting.retain(|waiting| waiting.decision != decision),
+            Step::Veto(decision) => {
+                self.waiting.retain(|waiting| waiting.decision != decision);
+                self.renewal.take_if(|renewal| renewal.roster() == decision);
+            }
             Step::Stop(node) => self.away = self.away.with(node),
             Step::Start(node) => {
                 self.away = self.away.without(node);
@@ -50,8 +54,41 @@ impl Model {
                 }
             }
             Step::Fetch => self.fetch(),
-            Step::Rescue(_) => self.recover(),
-            Step::Restore(_) => self.restore(),
+            Step::Rescue(_) => self.recover_from(Source::Disks(self.running())),
+            Step::Restore(_) => self.recover_from(Source::Backup),
+            Step::Renewal(stage) => self.take_stage(stage),
+            Step::Recovery(phase) => self.take_phase(phase),
+            Step::Kill(victim) => self.survive(victim),
+            Step::Admin(node, duty) => self.administer(node, duty),
+            Step::Stall(name) => self.stall(name),
+        }
+    }
+
+    fn recover_from(&mut self, source: Source) {
+        self.take_phase(Phase::Plan(source));
+        self.recovery = None;
+    }
+
+    /// Returns the stage that would move keys now.
+    pub(crate) fn interruptible(&self) -> Option<Step> {
+        let moves = |stage: &Stage| self.obstacle(*stage).is_none() && !self.cools_off(*stage);
+        let stages = [Stage::Approve, Stage::Continue].into_iter().filter(moves);
+        let mut steps = stages.map(Step::Renewal).chain([Step::Recovery(Phase::Run)]);
+        steps.find(|step| self.is_possible(*step))
+    }
+
+    /// A kill changes nothing, except that a move which allows an absence may leave the node out.
+    fn survive(&mut self, victim: Victim) {
+        let is_recovery = self.recovery.is_some();
+        self.foresee(self.interruptible().expect("a kill has its stage"));
+        let Victim::Node(node) = victim else { return };
+        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+            let lacking = version.committee.nodes.minus(version.holders).count();
+            let allowed =
+                if is_recovery { version.committee.most_absences() } else { version.absences };
+            if lacking < allowed && version.absentee != Some(node) {
+                version.holders = version.holders.without(node);
+            }
         }
     }
 
@@ -61,7 +98,9 @@ impl Model {
         self.expire();
         // Coordinators submit the orders before an operator submits a roster.
         self.waiting.sort_by_key(|waiting| waiting.decision.is_roster());
-        std::mem::take(&mut self.waiting)
+        let (staged, due) = self.waiting.iter().partition(|waiting| self.is_staged(waiting));
+        self.waiting = staged;
+        due
     }
 
     /// Under the refresh rule, gives a running node its shares of the versions that were created without
@@ -84,7 +123,8 @@ impl Model {
         }
     }
 
-    fn expire(&mut self) {
+    pub(super) fn expire(&mut self) {
+        self.expire_renewal();
         self.freezes.retain(|_, lone| lone.is_none_or(|freeze| self.now < freeze.until));
         for key in self.keys.values_mut() {
             key.export.take_if(|end| *end <= self.now);
@@ -100,65 +140,14 @@ impl Model {
     pub(crate) fn must_rotate(&self, name: Name) -> bool {
         let key = &self.keys[&name];
         let committee = key.newest().committee;
-        key.rotation.is_some_and(|r| !r.is_disturbed && r.committee == committee)
+        key.rotation.is_some_and(|r| !r.is_disturbed && !r.is_stranded && r.committee == committee)
             && key.deletion.is_none()
+            && key.frozen_at.count() == 0
             && self.can_create(key.scheme, committee)
     }
 
     pub(crate) fn fetch(&mut self) {
         self.copy = None;
         self.copy = Some(Box::new(self.clone()));
-    }
-
-    /// Goes back to the last copy of the backup: what is newer is lost.
-    pub(crate) fn restore(&mut self) {
-        let copy = self.copy.take().expect("a restore has a copy");
-        let (files, unborn) = (self.files.clone(), &self.unborn | &copy.unborn);
-        *self = Self { now: self.now, births: self.births, files, unborn, ..*copy };
-        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
-            let lowest = version
-                .alternatives
-                .iter()
-                .map(|c| c.threshold)
-                .fold(version.committee.threshold, usize::min);
-            version.alternatives.extend(version.former.iter().filter(|c| c.threshold > lowest));
-        }
-        self.expire();
-        self.recover();
-    }
-
-    /// Keys, grants and rules come back on new nodes. What waited or named the old nodes ends.
-    pub(crate) fn recover(&mut self) {
-        (self.mandate, self.backups, self.copy) = (None, None, None);
-        self.has_reader = false;
-        self.waiting.clear();
-        self.has_had_mandate = false;
-        (self.away, self.suspects, self.unerased, self.is_backup_mistyped) = Default::default();
-        self.keys.retain(|_, key| key.deletion.is_none_or(|date| self.now < date));
-        // What was decided about a key ends with it, and its name is free.
-        self.freezes.retain(
-            |target, _| !matches!(target, Target::Key(name) if !self.keys.contains_key(name)),
-        );
-        self.cooling.retain(|name| name.is_none_or(|name| self.keys.contains_key(&name)));
-        for key in self.keys.values_mut() {
-            key.is_disabled |= key.deletion.take().is_some();
-            key.has_former_schedule |= key.rotation.is_some();
-            (key.export, key.rotation, key.has_refreshes) = (None, None, false);
-            (key.is_overruled, key.may_skip_numbers) = (true, true);
-            if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {
-                *date = self.now + super::WEEK;
-            }
-        }
-        self.reshare(|_, version| Some(version.committee));
-        self.release_leavers();
-    }
-
-    /// After a recovery, a removal that was not in effect counts whole. That would end the leaver's
-    /// need for approvals, so those keys stay disabled until operators enable them.
-    pub(crate) fn release_leavers(&mut self) {
-        for key in self.keys.values_mut() {
-            key.is_disabled |= self.bound != self.members && key.approvals.contains(&Scope::Group);
-        }
-        self.bound = self.members.clone();
     }
 }

@@ -31,7 +31,7 @@ impl Model {
         let is_barred = self.mandate.is_none() || self.is_frozen(Name::Shop, Party::Ann);
         let exceeds = match decision {
             Create(name, ..) | Rotate(name) | Disable(name) | Delete(name) => {
-                name != Name::Shop || is_barred
+                name != Name::Shop || is_barred || self.is_lost(name)
             }
             Grant(name, Grantee::Group) => name != Name::Shop || is_barred,
             _ => false,
@@ -53,6 +53,11 @@ impl Model {
             (self.is_backup_mistyped && kept().next().is_some(), "the backup covers no key"),
             (self.is_mandate_paused(), "the mandate is paused"),
             (self.waiting.iter().any(|waiting| !waiting.is_contested), "an order cools off"),
+            (self.nodes.iter().any(|node| self.has_bad_canary(node)), "a canary has ended"),
+            (
+                self.recovery.is_some() && keys().any(|key| !key.is_disabled),
+                "a recovery is unconfirmed",
+            ),
             (self.unerased.count() > 0, "a node keeps its former identity"),
         ];
         dangers.into_iter().find_map(|(applies, danger)| applies.then_some(danger))

@@ -91,13 +91,14 @@ impl Model {
     pub(crate) fn forecast(&self, file: &File) -> Option<Forecast> {
         // The test knows neither which of two grants wins, nor the IDs of all orders of a drain.
         if self.waiting.iter().any(|w| w.is_contested || matches!(w.decision, Drain(..)))
+            || self.has_stalled_key()
             || !self.can_read(file)
         {
             return None;
         }
         let (mut plan, mut state, mut waits) = (Forecast::default(), self.expected(), false);
         for setting in Setting::all() {
-            if plan.holds_up(setting) {
+            if plan.holds_up(setting) || setting.key().is_some_and(|name| self.is_lost(name)) {
                 continue;
             }
             let Some(decision) = state.toward(file, setting) else { continue };
@@ -234,6 +235,11 @@ impl Model {
             self.decide(*decision, false);
             if is_finished && let Some(waiting) = self.waiting.pop() {
                 self.apply(waiting);
+            }
+            if let Create(name, ..) = decision
+                && self.file().keys[name].allows_absence
+            {
+                self.allow_absences(*name, 1);
             }
         }
 

@@ -6,7 +6,7 @@ use super::{Key, Model, Refusal, Subject, Version};
 use crate::step::{
     Committee, Course,
     Decision::{self, *},
-    Grantee, Name, Node, Nodes, Party, Scheme, Setting, Step, Target, User,
+    Grantee, Name, Node, Nodes, Party, Phase, Scheme, Setting, Source, Step, Target, User, Victim,
 };
 
 /// Bounds the cost of the checks after each step.
@@ -17,6 +17,7 @@ const OWN: Node = 3;
 impl Model {
     pub(crate) fn is_possible(&self, step: Step) -> bool {
         match step {
+            _ if self.recovery.as_ref().is_some_and(|r| !self.fits_recovery(r, step)) => false,
             Step::Inbox(Create(Name::Shop, ..)) => false,
             // Only a file states all that an unfinished plan may have left under a name.
             Step::Inbox(decision)
@@ -63,17 +64,23 @@ impl Model {
                 self.waiting.iter().any(|w| w.decision == decision && !w.is_contested)
             }
             Step::Stop(node) => self.can_stop(node),
-            Step::Start(node) => self.away.has(node),
+            Step::Start(node) => self.away.has(node) && self.dead_node() != Some(node),
             Step::RestartCoordinator | Step::Doctor => true,
             Step::Month if self.has_refresh_rule && !self.can_refresh_all() => false,
             Step::Month if self.is_yearly_version_near() => false,
             Step::Wait | Step::Month => self.stuck().is_none(),
             Step::Fetch => self.backs_up_keys() && !self.keys.is_empty(),
             Step::Rescue(_) => self.living().next().is_some(),
-            Step::Restore(_) => self
-                .copy
-                .as_ref()
-                .is_some_and(|copy| copy.keys.values().any(|key| key.deletion.is_none())),
+            Step::Restore(_) => self.can_recover(Source::Backup),
+            Step::Renewal(stage) => self.can_take(stage),
+            Step::Recovery(Phase::Plan(source)) => {
+                self.recovery.is_none() && self.can_recover(source)
+            }
+            Step::Recovery(phase) => self.recovery.as_ref().is_some_and(|r| r.next == phase),
+            Step::Kill(Victim::Node(node)) if !self.running().has(node) => false,
+            Step::Kill(_) => self.interruptible().is_some(),
+            Step::Admin(node, duty) => self.can_administer(node, duty),
+            Step::Stall(name) => self.can_stall(name),
         }
     }
 
@@ -120,7 +127,9 @@ impl Model {
             let needs_nodes = self.subjects(waiting.decision).iter().any(|subject| {
                 matches!(subject, Subject::Shares(_) | Subject::Roster | Subject::Backups)
             });
-            if needs_nodes && !later.fits(waiting.decision) {
+            let is_copied =
+                matches!(waiting.decision, RenewNode(node) if later.is_next_identity_halted(node));
+            if is_copied || needs_nodes && !later.fits(waiting.decision) {
                 return Some(waiting.decision);
             }
             later.apply(waiting);
@@ -137,6 +146,7 @@ impl Model {
             && self.keeps_owner_rule(decision)
             && !self.awaits(decision)
             && !outgrows_drain
+            && !self.crosses_renewal(decision)
             && (may_contest || self.rivals(decision).is_empty())
     }
 
@@ -197,6 +207,10 @@ impl Model {
             RemoveNode(node) => node > OWN,
             _ => true,
         }
+    }
+
+    pub(crate) fn is_own(&self, node: Node) -> bool {
+        self.has_owner && node <= OWN
     }
 
     /// Neither side has more than three nodes, so the threshold alone decides.
@@ -277,6 +291,7 @@ impl Model {
         let is_halted = key.versions.iter().any(|v| self.halts(v.committee.nodes));
         let is_whole = key.versions.iter().all(|v| self.are_running(v.committee));
         let can_rotate = key.can_move()
+            && newest.ordered.is_none()
             && key.versions.len() < MAX_VERSIONS
             && key.scheme != Scheme::Rsa
             && key.grants.contains(&Grantee::Ann)
@@ -327,7 +342,7 @@ impl Model {
             ApproveUse(_) => {
                 let Committee { threshold, nodes } = newest.committee;
                 matches!(key.scheme, Scheme::Decrypt | Scheme::Hybrid)
-                    && 2 * newest.holders.minus(self.away).count() >= nodes.count() + threshold
+                    && 2 * self.serving(name, newest).count() >= nodes.count() + threshold
                     && self.refusal(User::Ann, name, newest) == Some(Refusal::Unapproved)
             }
             _ => true,
@@ -343,6 +358,7 @@ impl Model {
             || self.cooling.contains(&Some(Name::Shop))
             || !self.rivals(decision).is_empty()
             || (self.does_without_member(decision) && mandate.committee.mandated_absences() == 0)
+            || self.is_lost(Name::Shop)
             || self.is_dealt(decision)
         {
             return false;
@@ -399,6 +415,7 @@ impl Model {
         let mandate_follows = |committee| self.owner_allows(committee) && !self.requires_hybrid;
         self.nodes.has(node)
             && !self.unerased.has(node)
+            && !self.has_bad_canary(node)
             && !renewed.halts(self.nodes)
             && self.is_whole()
             && self.can_lose(node)
@@ -410,6 +427,7 @@ impl Model {
     /// The model does not follow a refresh under the cluster's rule that is held up, or lacks a member.
     fn can_refresh_all(&self) -> bool {
         self.is_whole()
+            && !self.has_stalled_key()
             && !self.halts(self.nodes)
             && !self.waiting.iter().any(|waiting| waiting.decision.is_roster())
     }
@@ -420,9 +438,9 @@ impl Model {
         schedules.any(|r| r.is_yearly && r.since + 7 * super::MONTH < self.now)
     }
 
-    fn can_lose(&self, node: Node) -> bool {
-        self.living().all(|(.., v)| {
-            v.holders.minus(self.away).without(node).count() >= v.committee.threshold
+    pub(super) fn can_lose(&self, node: Node) -> bool {
+        self.living().all(|(name, _, v)| {
+            self.serving(name, v).without(node).count() >= v.committee.threshold
         })
     }
 
@@ -436,8 +454,8 @@ impl Model {
 }
 
 impl Key {
-    fn can_move(&self) -> bool {
-        self.export.is_none() && self.deletion.is_none()
+    pub(super) fn can_move(&self) -> bool {
+        self.export.is_none() && self.deletion.is_none() && self.frozen_at.count() == 0
     }
 }
 

@@ -172,11 +172,13 @@ fn renewal_survives_a_kill_of_any_party() {
     let victims = [Victim::Signer(ALICE), Victim::Signer(BOB), Victim::Coordinator];
     let victims = victims.into_iter().chain([1, 2].map(Victim::Node));
     for victim in victims.filter(|victim| format!("{victim:?}").contains(&only)) {
-        let mut cluster = Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
-        ok(&order(&cluster, "key create k --client client"));
-        let (sealed, fault) = (cluster.encrypt("k", b"kept"), Fault::none_yet());
-        victim.revive(&mut cluster, &fault);
         let kills = steps(10).take_while(|step| {
+            // Each renewal leaves rosters, orders and postings that the next identity must be given. In one
+            // cluster the last write would therefore recede as the kills advance.
+            let mut cluster = Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
+            ok(&order(&cluster, "key create k --client client"));
+            let (sealed, fault) = (cluster.encrypt("k", b"kept"), Fault::none_yet());
+            victim.revive(&mut cluster, &fault);
             cluster.wait_until_serving();
             let (card, code) = prepare(&cluster, 1);
             let line = format!("cluster renew 1 {card} {code} --accept-no-spare --yes");
@@ -184,13 +186,8 @@ fn renewal_survives_a_kill_of_any_party() {
             let mut trial =
                 Trial { cluster: &mut cluster, fault: &fault, victim, is_struck: false };
             trial.until_done(ALICE, &line);
-            let mut last = trial.until_done(BOB, &line);
-            // Half a reading of the inbox can miss signatures. The command then asks for another operator.
-            if trial.is_struck && json(&last)["stage"] == "signatures" {
-                println!("kill {step}: {}{}", stderr(&last), json(&last));
-                last = trial.until_done(ALICE, &line);
-            }
-            assert_eq!(json(&last)["stage"], "closed");
+            let last = trial.until_done(BOB, &line);
+            assert_eq!(json(&last)["stage"], "closed", "kill {step}: {}", stderr(&last));
             let is_struck = trial.end();
             cluster.wait_until_serving();
             ok(&administer(&cluster, 1, "erase-former"));

@@ -9,6 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The operator who invites.
+pub(super) const HOST: &str = "alice";
 /// The longest wait for an event, also on a loaded machine.
 pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 pub(super) const POLL: Duration = Duration::from_millis(20);
@@ -116,4 +118,24 @@ pub(super) fn own_code(text: &str) -> Option<String> {
 /// Returns the code that an operator reads to the administrators.
 pub(super) fn cluster_code(text: &str) -> Option<String> {
     word(text, "code ", " of cluster").or_else(|| word(text, "code ", " of the cluster"))
+}
+
+/// Returns the code that the end of a screen asks for, once another party's screen shows it.
+pub(super) fn spoken_answer<'a>(
+    screen: &str,
+    screen_of: impl Fn(&str) -> Option<&'a String>,
+) -> Option<String> {
+    let question = screen.strip_suffix(": ")?.lines().next_back()?;
+    if question.contains("Code of cluster ") {
+        cluster_code(screen_of(HOST)?)
+    } else if question.contains("The 16 digits of the recovery") {
+        let host = screen_of(HOST)?;
+        Some(
+            word(host, "recovery ", ": read it")?
+                + " "
+                + &word(host, "custodian, and then ", "\n")?,
+        )
+    } else {
+        own_code(screen_of(question.split_once("Code of ")?.1.split(' ').nth(1)?)?)
+    }
 }

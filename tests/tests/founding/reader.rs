@@ -1,7 +1,7 @@
 //! Types a page's commands on the machines that its prompts name, each at a terminal, and answers
 //! their questions as people would who hear each other on the phone.
 
-use super::dialogue::{Dialogue, PATIENCE, POLL, cluster_code, invitation, own_code, word};
+use super::dialogue::{Dialogue, HOST, PATIENCE, POLL, invitation, own_code, spoken_answer, word};
 use crate::deployment::{NODES, Step, stands_for};
 use quorate_tests::Machines;
 use std::{
@@ -10,8 +10,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The operator who invites.
-const HOST: &str = "alice";
 /// The variables that stand for an ID, each with the words after which a command prints it.
 const IDS: [(&str, &str); 2] =
     [("$ORDER", "quorate order approve "), ("$FREEZE", "quorate freeze lift ")];
@@ -249,17 +247,10 @@ impl Reader {
         if screen.ends_with("press Enter, which clears the screen.\n") {
             return Some(String::new());
         }
-        let question = screen.strip_suffix(": ")?.lines().next_back()?;
-        if question.contains("Code of cluster ") {
-            self.heard(HOST, cluster_code)
-        } else if let Some((_, party)) = question.split_once("Code of ") {
-            self.heard(party.split(' ').nth(1)?, own_code)
-        } else if question.contains("The 16 digits of the recovery") {
-            self.heard(HOST, |text| word(text, "recovery ", ": read it"))
-        } else {
-            let number: u8 = question.rsplit_once("line ")?.1.parse().ok()?;
+        spoken_answer(screen, |other| self.shown.get(other)).or_else(|| {
+            let number: u8 = screen.strip_suffix(": ")?.rsplit_once("line ")?.1.parse().ok()?;
             word(self.papers.get(machine)?, &format!("\n    {number}  "), "\n")
-        }
+        })
     }
 
     fn heard(&self, machine: &str, find: impl Fn(&str) -> Option<String>) -> Option<String> {

@@ -10,8 +10,8 @@ const PAGE: &str = "recover/runbooks";
 const COMPROMISED_NODE: &str = "Compromised node";
 const COMPROMISED_CLIENT: &str = "Compromised client";
 const STOLEN_KEYS: &str = "Stolen operator keys";
-const LOST_NODE: &str = "Lost node";
 const REPLACEMENT: &str = "Replace a node";
+const WITH_FILES: &str = "Replace a node with files";
 const OUTAGE: &str = "Node back after an outage";
 const LOST_COORDINATORS: &str = "Every coordinator is lost";
 
@@ -21,8 +21,8 @@ fn every_runbook_command_is_followed() {
         COMPROMISED_NODE,
         COMPROMISED_CLIENT,
         STOLEN_KEYS,
-        LOST_NODE,
         REPLACEMENT,
+        WITH_FILES,
         OUTAGE,
         LOST_COORDINATORS,
     ];
@@ -46,18 +46,21 @@ fn incident_runbooks_work_as_printed() {
 
 fn compromise_a_node(reader: &mut Reader) {
     let mut containment = steps(COMPROMISED_NODE);
-    let reshare = containment.iter().position(|step| step.command.contains("cluster renew"));
-    let rest = containment.split_off(reshare.unwrap());
+    let clean_up = containment.iter().position(|step| step.command.contains("freeze lift"));
+    let rest = containment.split_off(clean_up.unwrap());
     reader.follow(containment);
     assert_decrypts(reader);
     reinstall(reader, "node-3", "quorate-node");
-    reader.follow([steps(REPLACEMENT), rest].concat());
+    reader.take_counts();
+    reader.follow(steps(REPLACEMENT));
+    assert_has(&page(PAGE), &format!("**{} commands** and no files", reader.take_counts().0));
+    reader.follow(rest);
     wait_for_all_shares(reader);
 }
 
 fn lose_a_node(reader: &mut Reader) {
     wipe(reader, "node-3", "quorate-node");
-    reader.follow([steps(REPLACEMENT), steps(LOST_NODE)].concat());
+    reader.follow(steps(WITH_FILES));
     wait_for_all_shares(reader);
 }
 

@@ -55,6 +55,7 @@ fn key_that_cannot_be_made_holds_up_no_loss_and_is_not_made_unasked() {
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
 
     cluster.start_node(3);
+    cluster.wait_until_serving();
     write(cluster, &without);
     let other_file = run(cluster, "operator-3", "apply FILE");
     assert!(ok(&other_file).contains("SIGNED") && stderr(&other_file).contains("not continued"));

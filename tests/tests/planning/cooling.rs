@@ -54,15 +54,21 @@ fn gains_wait_and_losses_act_at_once() {
     assert_exit(&run(cluster, "operator-3", "--strict apply FILE --yes"), 8);
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
 
-    // A further withdrawal acts at once, and the gain that it overtakes is ordered again.
-    let further = text(head, "2d", ["g c d", "d e"], ["a", "e"]);
-    write(cluster, &further);
-    assert_eq!(changes(cluster), ["loses client c [y]", "gains client e [y]"]);
-    assert_exit(&apply(cluster, &further), 8);
-    assert_eq!(changes(cluster), [""; 0]);
+    // Further withdrawals act at once: from a key whose gain is still to come, and from one with a bridge.
+    let [further, last] = ["g c d", "g d"].map(|x| text(head, "2d", [x, "d e"], ["a", "e"]));
+    for (text, loss) in [(&further, "loses client c [y]"), (&last, "loses client c [x]")] {
+        write(cluster, text);
+        assert_eq!(changes(cluster), [loss]);
+        let proposed = stderr(&run(cluster, "operator-1", "apply FILE --yes"));
+        assert!(proposed.contains("only losses") && proposed.contains("freeze key"), "{proposed}");
+        ok(&run(cluster, "operator-2", "--strict apply FILE --yes"));
+    }
+    assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
 
-    // So does one from a key whose bridge waits.
-    assert_exit(&apply(cluster, &text(head, "2d", ["g d", "d e"], ["a", "e"])), 8);
+    // They have overtaken the gain and the bridge, so the rest is planned anew.
+    let proposed = stderr(&run(cluster, "operator-1", "apply FILE --yes"));
+    assert!(!proposed.contains("quorate freeze"), "{proposed}");
+    assert_exit(&run(cluster, "operator-2", "apply FILE --yes"), 8);
     assert_eq!(changes(cluster), [""; 0]);
     assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
 
@@ -70,6 +76,28 @@ fn gains_wait_and_losses_act_at_once() {
     write(cluster, &text(head, "2d", ["h d", "d"], ["", "a"]));
     let unconfirmed = run(cluster, "operator-1", "apply FILE");
     assert!(!unconfirmed.status.success() && stderr(&unconfirmed).contains("nothing is vetoed"));
-    assert_eq!(ask(cluster, "apply FILE --yes")["waiting"], json!([]));
+    assert_ne!(ask(cluster, "apply FILE --yes")["opposed"], json!([]));
+    await_no_waiting(cluster);
     assert_no_drift(cluster);
+}
+
+#[test]
+#[ignore = "ci"]
+fn vetoed_withdrawal_outlasts_its_announcement() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().start();
+    let head = clients(cluster, &["a", "b"]) + "[rules]\ncooling_off = \"1d\"\n";
+    let text = |client| format!("{head}[keys.x]\nthreshold = 2\nclients = [\"{client}\"]\n");
+    ok(&apply(cluster, &text("a")));
+    assert_exit(&apply(cluster, &text("b")), 8);
+    let id = ask(cluster, "plan FILE")["waiting"][0].as_str().unwrap().to_owned();
+    let told = stderr(&run(cluster, "operator-3", &format!("order veto {id}")));
+    assert!(told.contains("the veto stops") && told.contains("it does not undo"), "{told}");
+    await_no_waiting(cluster);
+
+    cluster.pass(Duration::from_secs(100 * 86_400));
+    eventually("it is listed no more", || {
+        attempt(cluster, "order waiting --all")["orders"] == json!([])
+    });
+    write(cluster, &text("a"));
+    assert_eq!(changes(cluster), ["gains client a [x]"]);
 }

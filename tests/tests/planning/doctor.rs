@@ -68,10 +68,17 @@ fn doctor_names_risks_and_readers_only_read() {
     eventually("the key is backed up", || {
         run(cluster, "operator-1", "doctor FILE --check").status.success()
     });
-    let report = json(&run(cluster, "ci", "--output json doctor FILE --check"));
+    let report = checked(cluster, "ci", "doctor FILE");
     assert_eq!(report["safe"], true);
     assert_eq!(report["findings"], checked(cluster, "operator-1", "doctor FILE")["findings"]);
     assert_exit(&run(cluster, "ci", "plan FILE --check"), 0);
+    for (home, line, gaps) in
+        [("operator-1", "--direct doctor", "unchecked"), ("app", "cluster status", "omitted")]
+    {
+        let report = json(&run(cluster, home, &format!("--output json {line}")));
+        assert!(report[gaps].to_string().contains("the content of the backup"), "{report}");
+        assert!(!subjects(&report, "warning").contains(&"backups".into()), "{report}");
+    }
 
     write(cluster, &text.replace("[\"app\"]", "[\"app\", \"ci\"]"));
     assert_exit(&run(cluster, "ci", "plan FILE --check"), 6);
@@ -96,17 +103,6 @@ fn doctor_names_risks_and_readers_only_read() {
     assert_exit(&run(cluster, "app", "doctor FILE --check"), 3);
     ok(&apply(cluster, &text.replace("readers = [\"ci\"]", "readers = []")));
     assert_exit(&run(cluster, "ci", "plan FILE"), 3);
-}
-
-/// Returns a report of `doctor` in which everything is checked.
-fn checked(cluster: &Cluster, home: &str, line: &str) -> Value {
-    let mut report = Value::Null;
-    eventually("everything is checked", || {
-        let output = run(cluster, home, &format!("--output json {line}"));
-        report = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        report["unknown"] == json!([])
-    });
-    report
 }
 
 /// Returns a home's finding with this code, from a report in which everything is checked.

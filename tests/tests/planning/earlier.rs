@@ -11,7 +11,7 @@ const RULE: &str = "[rules]\nrefresh_every = \"30d\"\n";
 
 /// Returns the finding of `doctor` whose text has these words.
 fn finding(cluster: &Cluster, words: &str) -> Option<Value> {
-    let report = ask(cluster, "doctor");
+    let report = checked(cluster, "operator-1", "doctor");
     let mut findings = report["findings"].as_array().unwrap().iter();
     findings.find(|finding| finding["text"].as_str().unwrap().contains(words)).cloned()
 }
@@ -38,13 +38,16 @@ fn create_without_a_node(cluster: &mut Cluster, name: &str) -> String {
 fn missing_share_awaits_a_repair_or_the_rule() {
     let cluster = &mut Cluster::of(5).operators(3).start();
     order(cluster, "mandate give app/ --client client --quota 9 --allow-absent 1");
+    let is_whole = |cluster: &Cluster| {
+        attempt(cluster, "doctor")["good"].to_string().contains("nodes to spare")
+    };
     let remedy = create_without_a_node(cluster, "repaired");
     order(cluster, remedy.strip_prefix("quorate ").unwrap());
-    eventually("the repair supplies them", || finding(cluster, "lacks its share").is_none());
+    eventually("the repair supplies them", || is_whole(cluster));
 
     create_without_a_node(cluster, "completed");
     ok(&apply(cluster, RULE));
-    eventually("the rule supplies them", || finding(cluster, "lacks its share").is_none());
+    eventually("the rule supplies them", || is_whole(cluster));
     let keys = ["app/repaired", "repaired", "app/completed", "completed"];
     let sealed = keys.map(|key| seal(cluster, key));
     cluster.kill(1);

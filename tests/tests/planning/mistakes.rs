@@ -55,6 +55,10 @@ fn mistakes_get_their_line_and_a_suggestion() {
         }
     }
     assert_eq!(wrong, [""; 0]);
+    write(cluster, "[keys.k]\nclinets = []");
+    let told = run(cluster, "operator-1", "--output json plan FILE").stderr;
+    let told: Value = serde_json::from_slice(&told).unwrap();
+    assert_eq!(told["error"]["fields"], json!({ "file": file(cluster), "line": 2 }));
     assert_eq!(ask(cluster, "order pending"), json!([]));
 }
 

@@ -41,3 +41,27 @@ fn stopped_plan_blocks_no_revocation_and_is_superseded() {
     assert!(!opens(cluster, "next", &sealed));
     assert_no_drift(cluster);
 }
+
+#[test]
+#[ignore = "ci"]
+fn silent_holders_are_no_absence() {
+    let cluster = &mut Cluster::of(4).threshold(2).start();
+    for line in ["key create k --committee 3,4", "key rotate k --committee 1,2"] {
+        ask(cluster, &format!("{line} --threshold 2 --acknowledge-fragile"));
+    }
+    cluster.kill(3);
+    cluster.kill(4);
+    // The coordinator would still show the record from its cache.
+    cluster.stop_coordinator();
+    cluster.start_coordinator();
+    cluster.wait_until_serving();
+    assert_eq!(ask(cluster, "share status k")["unreachable_versions"], json!([1]));
+    assert_exit(&run(cluster, "operator-1", "share status k --check critical"), 6);
+    let shown = stderr(&run(cluster, "client", "key show k"));
+    assert!(shown.contains("version 1 of k is left out"), "{shown}");
+    // Half of the nodes may have missed a creation.
+    for line in ["share refresh k --version 1", "share refresh other", "key disable other"] {
+        let told = stderr(&run(cluster, "operator-1", &format!("--output json {line}")));
+        assert!(told.contains("\"key_unreachable\""), "{line}: {told}");
+    }
+}

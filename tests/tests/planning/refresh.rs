@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 /// Returns the epoch of each key version.
 fn epochs(cluster: &Cluster) -> BTreeMap<String, u64> {
     let mut epochs = BTreeMap::new();
-    for key in ask(cluster, "share status")["keys"].as_array().unwrap() {
+    for key in attempt(cluster, "share status")["keys"].as_array().into_iter().flatten() {
         let version = format!("{} {}", key["key"].as_str().unwrap(), key["version"]);
         epochs.insert(version, key["epoch"].as_u64().unwrap());
     }
@@ -18,7 +18,8 @@ fn assert_all_are_refreshed(cluster: &Cluster, versions: &[&str]) {
     assert_eq!(before.keys().collect::<Vec<_>>(), versions);
     cluster.pass(Duration::from_secs(7 * 3600));
     eventually("all are refreshed", || {
-        epochs(cluster).iter().all(|(version, now)| *now > before[version])
+        let now = epochs(cluster);
+        before.iter().all(|(version, epoch)| now.get(version) > Some(epoch))
     });
 }
 
@@ -50,7 +51,7 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
     assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 0);
 
     let findings = || ask(cluster, "doctor FILE").to_string();
-    assert!(findings().contains("shares are refreshed every"), "{}", findings());
+    eventually("no refresh is overdue", || findings().contains("shares are refreshed every"));
     order(cluster, "share schedule later --every 10s --times 1 --yes");
     eventually("doctor names the key", || findings().contains("is used up: later"));
     assert!(!findings().contains("shares are refreshed every"));

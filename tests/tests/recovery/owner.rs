@@ -22,6 +22,7 @@ const OTHER_PROVIDER: &str = "has node 1 as an own node, and its successor has a
 fn recovery_keeps_own_nodes_with_their_owner() {
     let mut cluster = Cluster::of(4).threshold(3).operators(3).start();
     order(&cluster, "key create files --client client");
+    order(&cluster, "key create moved --client client --threshold 2");
     let ciphertext = cluster.encrypt("files", PLAINTEXT.as_bytes());
     (1..=4).for_each(|node| snapshot(&cluster, node));
     for home in [ALICE, BOB] {
@@ -31,8 +32,11 @@ fn recovery_keeps_own_nodes_with_their_owner() {
     for home in [ALICE, BOB] {
         assert_has(&ok(&quorate(&cluster, home, "cluster owner")), "the own nodes enforce it");
     }
+    copy(&cluster, ALICE, "before-the-move");
+    order(&cluster, "share reshare moved --threshold 3 --yes");
     (1..=4).for_each(|node| cluster.kill(node));
     old_sources_hide_the_rule_in_vain(&cluster);
+    old_committee_needs_consent(&cluster);
 
     let mut reader = Reader::new(&mut cluster, &RESCUE);
     reader.stop_before("recovery plan offers");
@@ -71,6 +75,21 @@ fn old_sources_hide_the_rule_in_vain(cluster: &Cluster) {
     ok(&quorate(cluster, "operator-2.old", &sign));
     let mut deal = administrator(cluster, "deal", 2, "node-2");
     refuses(&deal.args([&dir, "--consent", &recovery]).output().unwrap(), OTHER_PROVIDER);
+}
+
+/// Plans from the same snapshots with node 1 at its owner. They have `moved` as 2 of 4.
+fn old_committee_needs_consent(cluster: &Cluster) {
+    let offers = file(cluster, "old-offers");
+    fs::remove_dir_all(cluster.home("rented-1")).unwrap();
+    let mut prepare = administrator(cluster, "prepare", 1, "snapshot-1");
+    ok(&prepare.args(["--out", &format!("{offers}/1.qvol")]).output().unwrap());
+    let plan = format!("recovery plan {offers} --out {}", file(cluster, "outside"));
+    refuses(&quorate(cluster, "before-the-move", &plan), "key moved: the owner's rule demands");
+    let waived = quorate(cluster, "before-the-move", &format!("{plan} --danger-concentrated"));
+    assert_has(
+        &ok(&waived),
+        "outside the owner's rule until you run `quorate share reshare`: moved",
+    );
 }
 
 fn administrator(cluster: &Cluster, step: &str, node: u16, disk: &str) -> Command {

@@ -88,7 +88,9 @@ fn older_copies_replace_three_lost_disks() {
     (3..=5).for_each(|node| roll_back(&mut cluster, node));
 
     let mut reader = Reader::new(&mut cluster, &RESCUE);
-    assert_has(&reader.stop_after("recovery plan"), "quorate-node recovery prepare");
+    let guide = reader.stop_after("recovery plan");
+    assert_has(&guide, "quorate recovery lead");
+    assert_has(&guide, "quorate-node recovery prepare");
     reader.stop_before("recovery plan offers");
     let report = ends(&reader.attempt().output().unwrap(), USAGE);
     assert_has(&report, "LOST, unless more shares turn up: files version 2 (2 of 3 shares)");

@@ -1,7 +1,7 @@
 //! The options for renewals that do not take the usual course.
 
-use super::{ALICE, FAILED, USAGE, administer, ends, has, prepare, report, run};
-use quorate_tests::{Cluster, ok, stderr};
+use super::{ALICE, FAILED, REFUSED, USAGE, administer, ends, has, prepare, report, run};
+use quorate_tests::{Cluster, eventually, ok, stderr};
 use std::{
     fs::File,
     time::{Duration, SystemTime},
@@ -29,7 +29,11 @@ fn old_cards_and_unmoved_keys_need_consent() {
     let (card, code) = prepare(&cluster, 1);
     let open =
         run(&cluster, ALICE, &format!("cluster renew {card} {code} --accept-no-spare --yes"));
-    has(&stderr(&open), "dealing to node 2 is frozen");
+    ends(&open, REFUSED, "dealing to node 2 is frozen, so j, k could not move");
+    ok(&run(&cluster, ALICE, &format!("cluster replace 1 {card}")));
+    eventually("the node switches", || cluster.home("node-1/renewed.roster").exists());
+    cluster.wait_until_serving();
+    has(&stderr(&run(&cluster, ALICE, "cluster renew --yes")), "dealing to node 2 is frozen");
     has(&ok(&run(&cluster, ALICE, former)), "which has left the roster");
     let roster = cluster.home(ALICE).join("roster.json");
     ends(&node(&format!("renew --roster {}", roster.display())), 0, "has the identity");

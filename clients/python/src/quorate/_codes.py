@@ -15,7 +15,7 @@ REMEDIES = {
     "pending_deletion": "quorate key cancel-deletion KEY",
     "frozen": "quorate freeze list",
     "canary_required": "quorate canary list",
-    "unknown_client": "quorate client add NAME PUBLIC-KEY",
+    "unknown_client": "quorate client list",
     "not_granted": "quorate key grant KEY --client NAME",
     "grant_expired": "quorate key grant KEY --client NAME",
     "condition_unmet": "quorate key access KEY",

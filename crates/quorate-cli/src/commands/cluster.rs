@@ -53,7 +53,11 @@ pub(crate) enum Cluster {
     Add(ClusterAdd),
     /// Remove a node from the roster; run `share drain` first
     Remove(ClusterRemove),
-    /// Replace a lost or copied node with a new identity
+    /// Replace a lost or copied node with a new machine, and move its keys there
+    ///
+    /// One operator begins with --invite, and each further signer runs it once with --code. That also
+    /// signs the moves of all keys, schedules and mandates. With NODE alone it continues after a
+    /// cooling-off or an interruption. With --node-file it only changes the roster.
     Replace(ClusterReplace),
     /// Give a node a new identity, so that earlier copies of its disk stop counting
     ///
@@ -107,6 +111,9 @@ impl Cluster {
             Self::Status(args) => boxed(status::run(cx, args)),
             Self::Add(args) => boxed(roster::nodes::add(cx, args)),
             Self::Remove(args) => boxed(roster::nodes::remove(cx, args)),
+            Self::Replace(args) if args.is_guided() => {
+                boxed(renew::replace::run(cx, args.index, &args.guided))
+            }
             Self::Replace(args) => boxed(roster::nodes::replace(cx, args)),
             Self::Renew(args) => boxed(renew::run(cx, args)),
             Self::Endpoint(args) => boxed(roster::nodes::endpoint(cx, args)),

@@ -3,6 +3,7 @@
 mod check;
 mod deal;
 mod destroy;
+pub(crate) mod founding;
 mod keygen;
 pub(crate) mod relay;
 mod seed;

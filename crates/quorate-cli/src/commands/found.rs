@@ -3,15 +3,18 @@
 //! Every operator hears the code of every card before signing, so neither the relay nor the founder can
 //! put a key of their own into the roster. Servers hear the code of the cluster.
 
+mod cards;
 mod description;
+mod signature;
 
-use self::description::{Description, EXAMPLE};
+use self::{
+    description::{Description, EXAMPLE},
+    signature::Signature,
+};
 use super::{
-    cluster::init::bundle::{CONFIG, complete, summary},
+    cluster::init::bundle::CONFIG,
     party::keygen::{self, Keygen},
-    plan::FILE,
-    relay::{self, Awaited, Join, Meeting, NewIdentity, failed, flush},
-    review,
+    relay::{Join, Meeting, NewIdentity, failed, flush},
 };
 use crate::{
     context::Context,
@@ -20,21 +23,19 @@ use crate::{
         output::{Report, print_line},
         text_file,
     },
+    timing,
 };
 use clap::Args;
-use quorate_client::{Role, backup::CustodianCard, founding::OPERATOR_CARD, ssh_agent::SshAgent};
-use quorate_crypto::{
-    IdentityKey, PublicKey,
-    hash::{Label, hash32},
-};
+use quorate_client::{Role, founding::OPERATOR_CARD};
+use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_host::new_home;
 use quorate_rpc::room::{Letters, Room, topic};
 use quorate_types::{
-    Cluster, ClusterBundle, CoordinatorCard, Format, Millis, NodeCard, OperatorCard, OperatorEntry,
-    PartyName, Roster, RosterChain, Signed, SignedRoster,
+    Cluster, ClusterBundle, Format, Millis, OperatorCard, PartyName, Roster, RosterChain,
+    SignedRoster,
     armor::Title,
-    authority::seal::founding_nonce,
     cluster_bundle::founders_of,
-    invitation::{Guest, Invitation, Occasion, Site, code},
+    invitation::{Guest, Invitation, Occasion, code},
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -51,21 +52,12 @@ pub(crate) struct Found {
     file: PathBuf,
     #[command(flatten)]
     identity: NewIdentity,
-    /// Make new invitations, in place of those of an earlier run
+    /// Make new invitations, in place of those of an earlier run; only until all operators have signed
     #[arg(long)]
     anew: bool,
     /// Do not ask for confirmation; codes are still asked for
     #[arg(long)]
     yes: bool,
-}
-
-/// The cards that an operator has confirmed.
-#[derive(Default)]
-struct Cards {
-    /// The key of each party of the description.
-    keys: Vec<PublicKey>,
-    operators: Vec<OperatorEntry>,
-    custodians: Vec<CustodianCard>,
 }
 
 pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
@@ -81,12 +73,18 @@ pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
     let description = Description::parse(path, text_file::read(path)?.to_string())?;
     let (dir, (founder, guests)) =
         (cx.new_home_dir()?, description.parties.split_first().expect("a roster has operators"));
-    if dir.join(CONFIG).exists() && !Meeting::file(&dir, Occasion::Founding).exists() {
-        return Err(Failure::usage(format!(
-            "{} has a cluster already: name another --home",
-            dir.display()
-        )));
+    let (earlier, is_founded) = (Signature::read(&dir, &description)?, dir.join(CONFIG).exists());
+    if is_founded && !Meeting::file(&dir, Occasion::Founding).exists() {
+        return Err(home_is_taken(&dir));
     }
+    if is_founded && (args.anew || earlier.is_none()) {
+        return Err(Failure::usage(
+            "all operators have signed this home's cluster, and servers may have joined it. To finish that \
+             founding, run this with the same description and without --anew. To abandon it, every \
+             operator and server needs an empty home",
+        ));
+    }
+    description.open_risks().for_each(|risk| eprintln!("warning: {risk}"));
     let (key, card) = identity(&dir, founder.name(), &args.identity)?;
     let relay = guests
         .iter()
@@ -94,11 +92,33 @@ pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
     let relay = relay.ok_or_else(|| Failure::usage("a founding needs a coordinator"))?;
     let mut meeting =
         Meeting::open((&dir, &key), relay, Occasion::Founding, guests.to_vec(), args.anew)?;
-    meeting.room.send(DESCRIPTION, description.text.clone());
-    let cards = confirm_cards(&mut meeting.room, &description, founder, card).await?;
-    // A repeated run must arrive at the roster that others may have signed.
-    let mut signed = cards.sign(&description, meeting.since, &key, args.yes)?;
-    meeting.room.send(SIGNED, signed.to_bytes());
+    show_card(&mut meeting.room, &card)?;
+    let since = meeting.since;
+    let own = match earlier.filter(|own| is_founded || own.roster.written_at == since) {
+        Some(earlier) => earlier,
+        None => {
+            meeting.room.send(DESCRIPTION, description.text.clone());
+            let cards = cards::confirm(&mut meeting.room, &description, founder, card).await?;
+            let roster = description.roster(&cards.keys, cards.operators, since);
+            Signature::new(cx, &description, (roster, cards.custodians), &key, args.yes)?
+        }
+    };
+    meeting.room.send(SIGNED, own.signed.to_bytes());
+    let whole = if is_founded {
+        cx.home()?.cluster().chain()[0].clone()
+    } else {
+        meeting.room.send(DESCRIPTION, description.text.clone());
+        collect_signatures(&mut meeting, own.signed.clone()).await?
+    };
+    let report = own.finish(cx, &description, whole.clone())?;
+    deliver(meeting, &description, &own, whole).await?;
+    Ok(report)
+}
+
+async fn collect_signatures(
+    meeting: &mut Meeting,
+    mut signed: SignedRoster,
+) -> Result<SignedRoster, Failure> {
     let operators = meeting.guests(|guest| matches!(guest, Guest::Operator(_)));
     for (operator, letter) in meeting.collect(&operators, SIGNED, operators.len()).await? {
         let other =
@@ -110,19 +130,39 @@ pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
         })?;
         other.0.signers().iter().for_each(|signature| signed.0.add(*signature));
     }
-    let cluster = cards.verify(signed)?;
-    let report = finish(&dir, &cluster, &description, &cards)?;
-    meeting.room.send(
-        topic::ROSTER,
-        ClusterBundle { rosters: RosterChain(cluster.chain().to_vec()), orders: Vec::new() }
-            .to_text(),
-    );
-    let everybody = meeting.guests(|_| true);
-    meeting.collect(&everybody, topic::DONE, everybody.len()).await?;
-    meeting.room.send(topic::END, []);
+    Ok(signed)
+}
+
+/// Brings the roster to all parties, and ends the meeting.
+async fn deliver(
+    mut meeting: Meeting,
+    description: &Description,
+    own: &Signature,
+    whole: SignedRoster,
+) -> Result<(), Failure> {
+    let codes: Vec<String> = own.custodians.iter().map(|card| code(&card.to_bytes())).collect();
+    meeting.room.send(topic::CUSTODIANS, codes.join("\n"));
+    let bundle = ClusterBundle { rosters: RosterChain(vec![whole]), orders: Vec::new() };
+    meeting.room.send(topic::ROSTER, bundle.to_text());
+    eprintln!("All operators have signed. A party that is awaited can repeat its command.");
+    // An operator who repeats `join` must find the roster as soon as the description.
     flush(&mut meeting.room).await?;
-    meeting.end()?;
-    Ok(report)
+    meeting.room.send(DESCRIPTION, description.text.clone());
+    let is_custodian = |guest: &Guest| matches!(guest, Guest::Custodian(..));
+    let (custodians, members) =
+        (meeting.guests(is_custodian), meeting.guests(|g| !is_custodian(g)));
+    meeting.collect(&members, topic::DONE, members.len()).await?;
+    // A custodian needs no roster, and may have left.
+    let are_done = |letters: &Letters| {
+        custodians
+            .iter()
+            .all(|(_, key)| letters.contains_key(&(*key, topic::DONE.into())))
+            .then_some(())
+    };
+    meeting.room.wait_briefly(&|own| own == topic::DONE, are_done).await.map_err(failed)?;
+    meeting.room.send(topic::END, []);
+    meeting.room.try_flush().await.map_err(failed)?;
+    meeting.end()
 }
 
 /// Takes the part of an operator whom the founder has invited.
@@ -133,47 +173,83 @@ pub(super) async fn sign(
     room: &mut Room,
 ) -> Result<Report, Failure> {
     let (dir, host) = (cx.new_home_dir()?, invitation.host);
+    if dir.join(CONFIG).exists() {
+        let cluster = cx.home()?.cluster().clone();
+        if !founders_of(&cluster).contains(&host) {
+            return Err(home_is_taken(&dir));
+        }
+        if !room.try_flush().await.map_err(failed)? {
+            let text = format!(
+                "Cluster {} is founded, and this home belongs to it.",
+                cluster.roster().cluster
+            );
+            return Ok(Report::new(
+                text,
+                json!({ "fingerprint": cluster.fingerprint().to_string() }),
+            ));
+        }
+    }
     let (key, card) = identity(&dir, invitation.guest.name(), &args.identity)?;
-    room.send(topic::CARD, card.clone());
-    let text = room.letter(host, DESCRIPTION).await.map_err(failed)?;
-    let description = Description::parse(
-        Path::new("the founder's description"),
-        String::from_utf8_lossy(&text).into(),
-    )?;
-    let cards = confirm_cards(room, &description, &invitation.guest, card).await?;
-    let draft = SignedRoster::from_bytes(&room.letter(host, SIGNED).await.map_err(failed)?)
-        .map_err(Failure::verification)?;
-    let Roster { written_at, .. } =
-        Roster::from_bytes(&draft.0.body).map_err(Failure::verification)?;
-    if cards.roster(&description, written_at).to_bytes() != draft.0.body
-        || cards.keys.first() != Some(&host)
-    {
-        return Err(Failure::verification(
-            "the founder's roster has other cards or settings than you have seen: nothing is signed. If the \
-             founder has changed the description, run this again",
-        ));
-    }
-    if dir.join(CONFIG).exists() && cx.home()?.cluster().chain()[0].0.body != draft.0.body {
-        return Err(Failure::usage(format!(
-            "{} has a cluster already: name another --home",
-            dir.display()
-        )));
-    }
-    room.send(SIGNED, cards.sign(&description, written_at, &key, args.yes)?.to_bytes());
+    show_card(room, &card)?;
+    let (description, is_founded) = await_description(room, host).await?;
+    let since = Millis(invitation.until.0.saturating_sub(timing::INVITATION_MILLIS));
+    let is_current = |own: &Signature| {
+        own.roster.is_operator(&host) && (is_founded || own.roster.written_at == since)
+    };
+    let own = match Signature::read(&dir, &description)?.filter(is_current) {
+        Some(earlier) => earlier,
+        None => {
+            let cards = cards::confirm(room, &description, &invitation.guest, card).await?;
+            let roster = description.roster(&cards.keys, cards.operators, since);
+            check_draft(&room.letter(host, SIGNED).await.map_err(failed)?, &roster, &host)?;
+            Signature::new(cx, &description, (roster, cards.custodians), &key, args.yes)?
+        }
+    };
+    room.send(SIGNED, own.signed.to_bytes());
     let text = room.letter(host, topic::ROSTER).await.map_err(failed)?;
-    let whole = ClusterBundle::from_text(&String::from_utf8_lossy(&text))
-        .map_err(Failure::verification)?
-        .rosters
-        .0
-        .pop();
-    let whole = whole.filter(|whole| whole.0.body == draft.0.body);
-    let cluster = cards.verify(whole.ok_or_else(|| {
-        Failure::verification("another roster has arrived than you have signed")
-    })?)?;
-    let report = finish(&dir, &cluster, &description, &cards)?;
+    let bundle =
+        ClusterBundle::from_text(&String::from_utf8_lossy(&text)).map_err(Failure::verification)?;
+    let cluster = Cluster::from_genesis(&bundle.rosters.0).map_err(Failure::verification)?;
+    let report = own.finish(cx, &description, cluster.chain()[0].clone())?;
     room.send(topic::DONE, []);
-    flush(room).await?;
+    room.try_flush().await.map_err(failed)?;
     Ok(report)
+}
+
+/// Returns the founder's description, and whether the complete roster has arrived too.
+async fn await_description(
+    room: &mut Room,
+    host: PublicKey,
+) -> Result<(Description, bool), Failure> {
+    let find = |letters: &Letters| {
+        let text = String::from_utf8_lossy(letters.get(&(host, DESCRIPTION.into()))?).into_owned();
+        Some((text, letters.contains_key(&(host, topic::ROSTER.into()))))
+    };
+    let is_wanted = |own: &str| own == DESCRIPTION || own == topic::ROSTER;
+    let (text, has_roster) = room.wait(&is_wanted, find).await.map_err(failed)?;
+    Ok((Description::parse(Path::new("the founder's description"), text)?, has_roster))
+}
+
+/// Checks that the founder has signed this very roster, and with its nonce the description.
+fn check_draft(letter: &[u8], roster: &Roster, host: &PublicKey) -> Result<(), Failure> {
+    let draft = SignedRoster::from_bytes(letter).map_err(Failure::verification)?;
+    let draft = Cluster::from_genesis(&[draft]).map_err(Failure::verification)?;
+    if draft.roster() == roster && founders_of(&draft).contains(host) {
+        return Ok(());
+    }
+    Err(Failure::verification(
+        "the founder's roster has other cards or settings than you have seen: nothing is signed. If the \
+         founder has changed the description, run this again",
+    ))
+}
+
+fn show_card(room: &mut Room, card: &[u8]) -> Result<(), Failure> {
+    room.send(topic::CARD, card);
+    print_line(format_args!("code {}: read it to the other operators", code(card)))
+}
+
+fn home_is_taken(dir: &Path) -> Failure {
+    Failure::usage(format!("{} has a cluster already: name another --home", dir.display()))
 }
 
 /// Returns the home's key and card, which it makes unless an earlier run has.
@@ -182,21 +258,19 @@ fn identity(
     name: &PartyName,
     new: &NewIdentity,
 ) -> Result<(IdentityKey, Vec<u8>), Failure> {
-    let path = dir.join(OPERATOR_CARD);
-    if !path.exists() {
-        let (passphrase, ssh_key) = (new.passphrase, new.ssh_key.clone());
-        keygen::run(
-            &Keygen {
-                dir: dir.into(),
-                name: name.to_string(),
-                passphrase,
-                ssh_key,
-                ..Keygen::default()
-            },
-            Role::Operator,
-        )?;
-    }
-    let card: OperatorCard = text_file::read_armored(Title::OPERATOR, &path)?;
+    let (passphrase, ssh_key) = (new.passphrase, new.ssh_key.clone());
+    let args = Keygen {
+        dir: dir.into(),
+        name: name.to_string(),
+        passphrase,
+        ssh_key,
+        ..Keygen::default()
+    };
+    new_home::create(dir, &[keygen::IDENTITY, OPERATOR_CARD], || {
+        keygen::run(&args, Role::Operator)
+    })
+    .map_err(|error| Failure::io(dir.display(), &error))??;
+    let card: OperatorCard = text_file::read_armored(Title::OPERATOR, &dir.join(OPERATOR_CARD))?;
     if card.entry.plain_name() != *name {
         return Err(Failure::usage(format!(
             "{} is the home of {}, not of {name}",
@@ -205,141 +279,4 @@ fn identity(
         )));
     }
     Ok((keygen::own_key(dir, Role::Operator)?, card.to_bytes()))
-}
-
-/// Waits for all cards, and has the operator type the code of each.
-async fn confirm_cards(
-    room: &mut Room,
-    description: &Description,
-    me: &Guest,
-    own: Vec<u8>,
-) -> Result<Cards, Failure> {
-    room.send(topic::CARD, own.clone());
-    print_line(format_args!("code {}: read it to the other operators", code(&own)))?;
-    let others: Vec<&Guest> = description.parties.iter().filter(|party| *party != me).collect();
-    let mut awaited = Awaited::default();
-    let all_there = |letters: &Letters| {
-        let sent = letters.iter().filter(|((_, own), _)| own == topic::CARD);
-        let cards: Vec<(Guest, Vec<u8>)> = sent
-            .filter_map(|(_, card)| Some((Cards::default().add(card)?, card.clone())))
-            .collect();
-        let missing: Vec<_> = others
-            .iter()
-            .copied()
-            .filter(|party| cards.iter().all(|(of, _)| of != *party))
-            .collect();
-        missing.is_empty().then_some(cards).or_else(|| {
-            awaited.show(&missing);
-            None
-        })
-    };
-    let arrived = room.wait(&|own| own == topic::CARD, all_there).await.map_err(failed)?;
-    eprintln!(
-        "All cards are here. Type each code as its owner reads it to you, in person or by phone."
-    );
-    let mut cards = Cards::default();
-    for party in &description.parties {
-        let theirs: Vec<&Vec<u8>> =
-            arrived.iter().filter(|(of, _)| of == party).map(|(_, card)| card).collect();
-        let codes: Vec<String> = theirs.iter().map(|card| code(card)).collect();
-        cards.add(if party == me { &own } else { theirs[relay::confirm(party, &codes)?] });
-    }
-    if !description.parties.contains(me) {
-        return Err(Failure::verification(format!("the description lacks {me}")));
-    }
-    Ok(cards)
-}
-
-impl Cards {
-    /// Adds a card, and returns the party that it describes.
-    fn add(&mut self, bytes: &[u8]) -> Option<Guest> {
-        let (party, key) = if let Ok(NodeCard { entry, .. }) = NodeCard::from_bytes(bytes) {
-            (Guest::Node(Site::from(&entry)), entry.identity)
-        } else if let Ok(CoordinatorCard { entry, .. }) = CoordinatorCard::from_bytes(bytes) {
-            (Guest::Coordinator(entry.name, entry.endpoint), entry.tls_key)
-        } else if let Ok(OperatorCard { entry, .. }) = OperatorCard::from_bytes(bytes) {
-            self.operators.push(entry.clone());
-            (Guest::Operator(entry.plain_name()), entry.key)
-        } else {
-            let card = CustodianCard::from_bytes(bytes).ok()?;
-            self.custodians.push(card.clone());
-            (
-                Guest::Custodian(card.body().name.clone(), card.body().jurisdiction.clone()),
-                *card.author(),
-            )
-        };
-        self.keys.push(key);
-        Some(party)
-    }
-
-    fn roster(&self, description: &Description, written_at: Millis) -> Roster {
-        // The nonce makes the signatures cover the settings that a roster has no field for.
-        let hash = hash32(Label::BOARD_HASH, &[b"QFND", description.text.as_bytes()]);
-        let nonce = founding_nonce(hash);
-        description.roster(&self.keys, self.operators.clone(), nonce, written_at)
-    }
-
-    fn sign(
-        &self,
-        description: &Description,
-        written_at: Millis,
-        key: &IdentityKey,
-        yes: bool,
-    ) -> Result<SignedRoster, Failure> {
-        let roster = self.roster(description, written_at);
-        roster.check().map_err(Failure::verification)?;
-        let mut lines = summary(&roster);
-        lines.extend(description.settings(self.custodians.len()));
-        review::ask(&lines, "Sign this cluster", yes)?;
-        let mut signed = Signed::unsigned(roster.to_bytes());
-        let fingerprint = quorate_types::roster::fingerprint(&signed.body);
-        SshAgent::from_env().sign_as(key, &roster, &mut signed, Label::SIG_ROSTER, &fingerprint)?;
-        Ok(SignedRoster(signed))
-    }
-
-    fn verify(&self, signed: SignedRoster) -> Result<Cluster, Failure> {
-        let cluster = Cluster::from_genesis(&[signed]).map_err(Failure::verification)?;
-        if founders_of(&cluster).len() < self.operators.len() {
-            return Err(Failure::verification("an operator's signature on the roster is missing"));
-        }
-        Ok(cluster)
-    }
-}
-
-/// Completes the home, and writes the cluster's file from the cards that this operator has confirmed.
-fn finish(
-    dir: &Path,
-    cluster: &Cluster,
-    description: &Description,
-    cards: &Cards,
-) -> Result<Report, Failure> {
-    let config = dir.join(CONFIG);
-    if !config.exists() {
-        complete(dir, cluster, Some(description.threshold))?;
-        text_file::write(&config, &format!("strict = true\n{}", *text_file::read(&config)?))?;
-    }
-    let (fingerprint, name) = (cluster.fingerprint(), &cluster.roster().cluster);
-    let is_free = |file: &&Path| {
-        !file.exists()
-            || text_file::read(file).is_ok_and(|text| text.contains(&fingerprint.to_string()))
-    };
-    let other = dir.join(FILE);
-    let file = Some(Path::new(FILE)).filter(is_free).unwrap_or(&other);
-    if !file.exists() {
-        text_file::write(file, &description.first_file(fingerprint, &cards.custodians))?;
-    }
-    print_line(format_args!(
-        "code {} of cluster {name}: read it to every administrator",
-        code(fingerprint.as_bytes())
-    ))?;
-    let own = (!description.has_own_nodes())
-        .then_some(" To make every key need a node of your own, name them as own_nodes there.");
-    let text = format!(
-        "Cluster {name} is founded, and not safe yet. {} states its backup and rules.{}\nOnce nodes and coordinators \
-         run, {} operators each run: quorate apply\nThen keep your key on paper (quorate operator backup), and ask: quorate doctor",
-        file.display(),
-        own.unwrap_or_default(),
-        cluster.roster().quorum
-    );
-    Ok(Report::new(text, json!({ "fingerprint": fingerprint.to_string(), "file": file })))
 }

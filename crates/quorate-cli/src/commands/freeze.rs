@@ -45,7 +45,7 @@ pub(crate) enum Freeze {
     /// Stop every ceremony that would deal a share to a node's present identity; uses go on
     ///
     /// A copy of the node's disk can open whatever is dealt to it. Scheduled refreshes and repairs stop
-    /// too. The node's next identity is not affected: see `quorate cluster renew`.
+    /// too. The halt also covers a next identity that the disk has now, but none that is made later.
     Dealings {
         /// The node's name or index
         #[arg(value_name = "NODE")]
@@ -190,6 +190,13 @@ async fn dealings(
     if !is_former && identities.len() > 1 {
         eprintln!("note: this identity is listed since {since}; for an earlier copy, add --former");
     }
+    let note = if is_former {
+        "a copy from after quorate-node renew has the present identity too: halt that as well"
+    } else {
+        "the halt also covers a next identity that is on this disk now: veto a renewal that names \
+         it, and have another made with quorate-node renew --fresh"
+    };
+    eprintln!("note: {note}");
     freeze(&operator, FreezeTarget::Dealings(identity), terms).await
 }
 

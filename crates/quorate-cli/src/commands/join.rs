@@ -19,10 +19,10 @@ pub(crate) async fn run(cx: &Context, args: &Join) -> Result<Report, Failure> {
             Box::pin(recovery::relay::sign(cx, args, &invitation, room)).await
         }
         (Guest::Custodian(name, place), Occasion::Founding) => {
-            custodian::relay::begin(&invitation, name, place, room).await
+            Box::pin(custodian::founding::join(cx, args, &invitation, (name, place), room)).await
         }
         (Guest::Custodian(..), Occasion::Recovery) => {
-            custodian::relay::deal(&invitation, args.paper.clone(), room).await
+            custodian::relay::deal(&invitation, args, room).await
         }
         (guest, _) => Err(Failure::usage(guest.elsewhere())),
     }

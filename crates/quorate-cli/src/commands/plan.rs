@@ -134,6 +134,8 @@ pub(crate) fn denied(error: Error) -> Failure {
 
 impl From<Mistake> for Failure {
     fn from(mistake: Mistake) -> Self {
-        Self::usage(mistake)
+        let failure = Self::usage(&mistake);
+        let cause = failure.diagnostic().with("file", mistake.file).with("line", mistake.line);
+        failure.diagnosed(cause)
     }
 }

@@ -29,9 +29,15 @@ pub(crate) struct Join {
     pub(crate) invitation: String,
     #[command(flatten)]
     pub(crate) identity: NewIdentity,
-    /// For a custodian in a recovery: read the seed from this page instead of asking for it
+    /// For a custodian who has a seed: read the seed from this page instead of asking for it
     #[arg(long, value_name = "FILE")]
     pub(crate) paper: Option<PathBuf>,
+    /// For a custodian in a recovery: a roster.json that you trust, which the recovery must continue
+    #[arg(long, value_name = "FILE")]
+    pub(crate) roster: Option<PathBuf>,
+    /// For a custodian in a founding: give up the seed of an earlier run, whose page is lost
+    #[arg(long, conflicts_with = "paper")]
+    pub(crate) new_seed: bool,
     /// For an operator in a recovery: sign although the plan loses keys
     #[arg(long)]
     pub(crate) accept_lost_keys: bool,
@@ -88,7 +94,8 @@ impl Meeting {
             .map(|guest| Invitation::new(&secret, terms.clone(), occasion, guest))
             .collect();
         print_line(format_args!(
-            "Send each party its command. An invitation serves once, until {}.\n",
+            "Send each party its command. An invitation serves once, until {}.\n\
+             On a server, root or the service's user runs it.\n",
             terms.2
         ))?;
         for invitation in &invitations {
@@ -193,10 +200,9 @@ pub(crate) async fn choose(cx: &Context, home: &Home) -> Result<Endpoint, Failur
 }
 
 pub(crate) async fn listens(endpoint: &Endpoint) -> bool {
-    let connection = tokio::net::TcpStream::connect(endpoint.as_str());
-    tokio::time::timeout(timing::RELAY_PROBE, connection)
-        .await
-        .is_ok_and(|connected| connected.is_ok())
+    let host = endpoint.host().trim_matches(['[', ']']);
+    let route = quorate_rpc::reach::Route::new(host, endpoint.port(), false, timing::RELAY_PROBE);
+    route.connect(|address, _| tokio::net::TcpStream::connect(address), |_| 0).await.is_ok()
 }
 
 pub(crate) fn failed(error: io::Error) -> Failure {

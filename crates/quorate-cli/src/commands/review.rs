@@ -79,7 +79,8 @@ pub(crate) async fn lines(operator: Option<&Operator>, review: &Review) -> Vec<S
                 format!(
                     "warning: only the administrator of {name} can tell you that this identity is \
                      theirs. For a renewal, sign with their code instead, which also signs the moves: \
-                     quorate cluster renew {name} --code CODE",
+                     quorate cluster renew {name} --code CODE; for an invited machine: quorate cluster \
+                     replace {name} --code CODE",
                     name = node.name
                 )
             }));

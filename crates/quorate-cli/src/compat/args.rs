@@ -139,6 +139,20 @@ subcommands! {
     }
 }
 
+impl From<NodeFile> for Option<own::NodeFile> {
+    fn from(file: NodeFile) -> Self {
+        Some(file.into())
+    }
+}
+
+impl TryFrom<Option<own::NodeFile>> for NodeFile {
+    type Error = Unmatched;
+
+    fn try_from(file: Option<own::NodeFile>) -> Result<Self, Unmatched> {
+        file.map(Self::from).ok_or(Unmatched)
+    }
+}
+
 subcommands! {
     Cluster = own::Cluster {
         Init(args: Box<ClusterInit>),

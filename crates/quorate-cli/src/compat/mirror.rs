@@ -134,7 +134,7 @@ macro_rules! subcommands {
                 Ok(match command {
                     $(Own::$variant $(($args))? $(($module::$fields { $($field,)* .. }))? => Self::$variant
                         $(($args.try_into()?))?
-                        $({ $($field: $field.into()),* })?,)*
+                        $({ $($field: $field.try_into()?),* })?,)*
                     $($($from)*)?
                     _ => return Err(Unmatched),
                 })

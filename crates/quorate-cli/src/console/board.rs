@@ -10,7 +10,9 @@ use crate::{
 use quorate_client::{
     Error, Operator,
     admin::Finding,
-    board::{FreezeList, FreezeTarget, Frozen, Inbox, Papers, Pending, PendingOrders, Stage},
+    board::{
+        Board, FreezeList, FreezeTarget, Frozen, Inbox, Papers, Pending, PendingOrders, Stage,
+    },
 };
 use quorate_types::Hash;
 use serde_json::{Value, json};
@@ -31,7 +33,7 @@ impl Changes {
         match &*kept {
             Some((at, rows)) if at.elapsed() < CONSOLE_DOCTOR && has_all(rows) => rows.clone(),
             _ => {
-                let rows = waiting::explain(operator, papers, None).await;
+                let rows = waiting::explain(operator, papers, Board::new()).await;
                 kept.insert((Instant::now(), rows)).1.clone()
             }
         }

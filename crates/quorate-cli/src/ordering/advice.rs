@@ -117,6 +117,7 @@ impl From<AdminError> for Failure {
 
 fn message(error: &AdminError) -> String {
     match error {
+        AdminError::LostName(_) => format!("{error}, or say --reuse-lost-name"),
         AdminError::TooManyNodes(_) => {
             format!("{error}: use --committee, or let `key create --place` choose")
         }

@@ -36,35 +36,47 @@ pub(crate) fn note(code: u8, reason: &str) {
 
 /// Notes papers that are only in the inbox under this ID, or else only in a file.
 pub(crate) fn note_unsubmitted(papers: &Papers, proposal: Option<String>) {
-    let target = match papers.stopgap() {
+    let next = if proposal.is_some() { APPROVE } else { "sign and submit the file" };
+    let notice = if let Papers::Posting(posting) = papers { Some(posting.notice()) } else { None };
+    let text = match (papers, notice) {
+        (Papers::Plan(_), _) => about_plan(next, papers.stopgap()),
+        // A freeze is no stopgap for these.
+        (_, Some(Notice::Use(_))) => "this use is not allowed until enough approvers sign".into(),
+        (_, Some(Notice::Thaw(_))) => {
+            format!("this order is not in effect yet: enough operators must first {next}")
+        }
+        _ => with_freeze("order", next, papers.stopgap()),
+    };
+    keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });
+}
+
+/// Names the freeze in the note about a proposed plan. Its papers alone state a withdrawal also where
+/// nobody loses anything, as at the end of a bridge.
+pub(crate) fn set_stopgap(target: Option<FreezeTarget>) {
+    let _ = NOTED.try_with(|last| {
+        if let Some(noted) = last.borrow_mut().as_mut().filter(|noted| noted.proposal.is_some()) {
+            noted.failure.message = about_plan(APPROVE, target);
+        }
+    });
+}
+
+fn about_plan(next: &str, stopgap: Option<FreezeTarget>) -> String {
+    match stopgap {
+        Some(_) => with_freeze("plan", next, stopgap),
+        None => "the plan is not in effect until enough operators approve it".into(),
+    }
+}
+
+fn with_freeze(noun: &str, next: &str, stopgap: Option<FreezeTarget>) -> String {
+    let target = match stopgap {
         Some(FreezeTarget::Client(key)) => format!("client {key}"),
         Some(FreezeTarget::Key(name)) => format!("key {name}"),
         _ => "key|client NAME".into(),
     };
-    let next = if proposal.is_some() { "approve it" } else { "sign and submit the file" };
-    // A freeze is no stopgap for these.
-    let plain: Option<String> = match papers {
-        Papers::Plan(_) if papers.stopgap().is_none() => {
-            Some("the plan is not in effect until enough operators approve it".into())
-        }
-        Papers::Posting(posting) => match posting.notice() {
-            Notice::Use(_) => Some("this use is not allowed until enough approvers sign".into()),
-            Notice::Thaw(_) => {
-                Some(format!("this order is not in effect yet: enough operators must first {next}"))
-            }
-            _ => None,
-        },
-        _ => None,
-    };
-    if let Some(text) = plain {
-        return keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });
-    }
-    let noun = if matches!(papers, Papers::Plan(_)) { "plan" } else { "order" };
-    let text = format!(
+    format!(
         "this {noun} is not in effect yet: enough operators must first {next}. To stop a use \
          meanwhile, one is enough: quorate freeze {target} --reason TEXT"
-    );
-    keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });
+    )
 }
 
 fn keep(noted: NotInEffect) {
@@ -96,3 +108,5 @@ impl NotInEffect {
         Ok(())
     }
 }
+
+const APPROVE: &str = "approve it";

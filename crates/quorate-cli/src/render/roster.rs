@@ -41,6 +41,8 @@ pub fn differences(before: &Roster, after: &Roster) -> Vec<String> {
     if before.cluster != after.cluster {
         lines.push(format!("  THE CLUSTER'S NAME was {}", before.cluster));
     }
+    let early = if after.written_at < before.written_at { ", BEFORE the last roster" } else { "" };
+    lines.push(format!("  dated        {}{early}", super::time(after.written_at)));
     lines
 }
 

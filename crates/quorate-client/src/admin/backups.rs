@@ -38,6 +38,8 @@ pub struct Backups {
     pub(super) withheld: usize,
     /// A coordinator's word, if one has answered.
     pub(super) folder: Option<BackupStatus>,
+    /// Why this home gets no such word, even from a coordinator that runs.
+    unread: Option<Unknown>,
 }
 
 /// Whether nodes deal to custodians.
@@ -56,11 +58,21 @@ impl Backups {
     /// `key`, the coordinator counts only that key's versions. What does not arrive in time is unknown.
     pub async fn read(operator: &Operator, key: Option<&KeyName>, status: &[NodeStatus]) -> Self {
         let folder = async {
-            let report = timeout(ACCOUNT_CALL_TIMEOUT, operator.backup_status(false, key));
-            if operator.is_direct() { None } else { report.await.ok()?.ok() }
+            // The coordinator that runs inside a command keeps no backup.
+            if !operator.asks_coordinators() {
+                return Err(Unknown::Direct);
+            }
+            match timeout(ACCOUNT_CALL_TIMEOUT, operator.backup_status(false, key)).await {
+                Ok(Err(error)) if error.is_denied() => Err(Unknown::Denied),
+                report => Ok(report.ok().and_then(Result::ok)),
+            }
         };
         let (signed, folder) = tokio::join!(Self::read_signed(operator, status), folder);
-        Self { folder, ..signed }
+        Self {
+            unread: folder.as_ref().err().cloned(),
+            folder: folder.unwrap_or_default(),
+            ..signed
+        }
     }
 
     /// Asks only the nodes, under the roster that the operator already has.
@@ -83,6 +95,7 @@ impl Backups {
             silent: read.silent.into_iter().map(|(node, fault)| (node, fault.kind)).collect(),
             withheld: read.withheld,
             folder: None,
+            unread: None,
         }
     }
 
@@ -108,6 +121,7 @@ impl Backups {
             self.registers.iter().filter(|(_, r)| is_meant(r)).map(|(node, _)| *node).collect()
         };
         let older = self.silent.iter().filter(|(_, kind)| is_on && is_older(kind));
+        snapshot.health.backup_store = self.unread.clone().filter(|_| is_on).map_or(Ok(()), Err);
         snapshot.health.backups = Ok(BackupHealth {
             papers: self.papers.clone(),
             is_mentioned,

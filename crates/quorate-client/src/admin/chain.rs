@@ -1,6 +1,6 @@
 //! The head of a key's chain, which the next order must follow.
 
-use super::AdminError;
+use super::{AdminError, Notice};
 use crate::network::api::Heads;
 use quorate_types::{
     Format, Hash, KeyName, KeyVersion, Order, RotateKey, Terms, VerifiedOrder, order::order_hash,
@@ -13,7 +13,11 @@ pub struct Chain {
     /// The highest version that is ordered, even if it does not exist yet.
     pub(super) newest: KeyVersion,
     pub(super) head: Hash,
-    /// The key's orders, once the move of a hybrid version has needed them.
+    /// The newest order that nodes have applied. `head` also follows drafts.
+    pub(super) applied: Box<Order>,
+    /// The changes of terms in the drafted moves that their author has not asked for.
+    pub(super) changes: Vec<Notice>,
+    /// The key's orders, once a move has needed them.
     pub(super) history: Option<Vec<VerifiedOrder>>,
 }
 
@@ -24,10 +28,15 @@ impl Chain {
     /// [`AdminError::NoKey`], [`AdminError::HeadWithheld`].
     pub fn from_heads(name: &KeyName, heads: &Heads) -> Result<Self, AdminError> {
         let first_number = first_number(heads);
-        match heads.key_order.as_ref().and_then(VerifiedOrder::terms) {
-            Some(terms) => {
-                Ok(Self { first_number, newest: terms.newest, head: heads.key, history: None })
-            }
+        match heads.key_order.as_ref().and_then(|head| Some((head.order(), head.terms()?))) {
+            Some((head, terms)) => Ok(Self {
+                first_number,
+                newest: terms.newest,
+                head: heads.key,
+                applied: Box::new(head.clone()),
+                changes: Vec::new(),
+                history: None,
+            }),
             None if heads.key == Hash::default() => Err(AdminError::NoKey(name.clone())),
             // The head's hash alone does not reveal which epoch numbers are free.
             None => Err(AdminError::HeadWithheld(heads.key)),

@@ -80,6 +80,9 @@ pub enum AdminError {
     /// The name is that of a destroyed key.
     #[error("{0} was destroyed, and nothing brings it back: give the new key another name")]
     KeyDestroyed(KeyName),
+    /// The name is reserved for a key that a recovery could not save.
+    #[error("key {0} was lost in a recovery, and may return: give the new key another name")]
+    LostName(KeyName),
     /// The key's chain has no order.
     #[error("no order has made a key {0}")]
     NoKey(KeyName),

@@ -163,7 +163,7 @@ pub fn log_findings(roster: &Roster, witnessed: &WitnessedLogs) -> Vec<Finding> 
     Finding::list(nodes::logs(roster, &facts::logs(witnessed)))
 }
 
-pub(super) fn short_list(names: &[&str]) -> String {
+pub(crate) fn short_list(names: &[&str]) -> String {
     Field::names(names).to_string()
 }
 

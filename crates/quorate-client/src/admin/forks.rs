@@ -22,7 +22,8 @@ impl Admin<'_> {
     /// Drafts the order that keeps `stays`, and discards `falls` with all its successors.
     ///
     /// # Errors
-    /// [`AdminError::UnknownOrder`]; [`AdminError::Invalid`] if the orders do not fork one chain.
+    /// [`AdminError::UnknownOrder`]; [`AdminError::Invalid`] if the orders do not fork one chain, or
+    /// `falls` has created a key version.
     pub async fn resolve_fork(
         &self,
         stays: &ForkSide,
@@ -52,11 +53,25 @@ impl Admin<'_> {
                     format!("{} and {} do not follow the same order", stays.short(), falls.short());
                 return Err(AdminError::Invalid(rule));
             }
-            Some(_) => {}
+            Some(loser) => Box::pin(self.refuse_creator(loser, falls)).await?,
             None => self.notice(Notice::UncheckedOrder(falls)),
         }
         // The resolution continues the chain from the winning order.
         Ok(self.order(Action::ResolveFork(ResolveFork { chain, stays, falls }), stays))
+    }
+
+    /// Refuses to discard the order of a version that exists, whose chain would then state other terms.
+    async fn refuse_creator(&self, loser: &Order, falls: Hash) -> Result<(), AdminError> {
+        let Some(create) = loser.action.create_key() else { return Ok(()) };
+        let (name, version) = (&create.name, create.version);
+        match self.operator.version_in_force(name, version).await {
+            Ok(key) if key.verified().order().hash() == falls => Err(AdminError::Invalid(format!(
+                "order {} has created version {version} of {name}, so it must stay: name it first",
+                falls.short()
+            ))),
+            // Nodes keep a version whose order falls, so an outage need not block the resolution.
+            _ => Ok(()),
+        }
     }
 }
 

@@ -3,8 +3,8 @@
 use super::{Admin, AdminError, Notice, chain::Chain};
 use crate::{key::Key, timing::RULE_LOOKUP};
 use quorate_types::{
-    Committee, CreateKey, KeyName, Layer, LayerError, Purpose, history::Topic,
-    layer::MAX_LAYERED_COMMITTEE, seating::MAX_MOVED_HOLDERS,
+    Committee, CreateKey, KeyName, Layer, LayerError, Purpose, layer::MAX_LAYERED_COMMITTEE,
+    seating::MAX_MOVED_HOLDERS,
 };
 
 impl Admin<'_> {
@@ -62,12 +62,8 @@ impl Admin<'_> {
         let (public, order) = (key.public(), key.epoch().order());
         let committee = public.committee.clone();
         let Some(mut seating) = committee.seating().cloned() else { return Ok(committee) };
-        if chain.history.is_none() {
-            let topics = [Topic::Key(public.key.clone())];
-            chain.history = Some(self.operator.history(&topics).await?);
-        }
         // The present order has continued the earlier ones, whose signers may have left since.
-        let orders = chain.history.iter().flatten();
+        let orders = self.history_of(&public.key, chain).await?.iter();
         let orders = orders.filter(|o| o.order().roster_version >= order.order().roster_version);
         for to in orders.filter_map(|o| o.reshare()).filter(|to| public.is_moved_by(to)) {
             let stated = to.committee.seating().filter(|_| to.version == public.version);

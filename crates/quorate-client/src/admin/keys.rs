@@ -13,6 +13,7 @@ use crate::{
     transfer::import::OwnedKey,
 };
 use quorate_crypto::PublicKey;
+use quorate_recovery::last_recovery;
 use quorate_types::{
     Action, Committee, CreateKey, Grant, Hash, ImportKey, KeyName, KeyVersion, Order, PartyName,
     Purpose, Rights, Scheme, Suite,
@@ -46,6 +47,9 @@ pub struct NewKey {
     /// or decrypts, has at most seven nodes, and is neither imported nor exported. A rule of the
     /// cluster, or an earlier version that is hybrid, has the same effect.
     pub hybrid: bool,
+    /// Whether the key may take the name of one that a recovery has lost. If that one turns up, only
+    /// one of the two can be kept.
+    pub reuse_lost_name: bool,
 }
 
 impl NewKey {
@@ -65,6 +69,7 @@ impl NewKey {
             grant_days: None,
             rights: Rights::NONE,
             hybrid: false,
+            reuse_lost_name: false,
         }
     }
 
@@ -215,6 +220,7 @@ impl Admin<'_> {
         setting: Setting,
         heads: &Heads,
     ) -> Result<CreateKey, AdminError> {
+        self.refuse_lost_name(key, heads).await?;
         let was_hybrid = key.version > KeyVersion::FIRST
             && heads.key_order.is_some()
             && self.operator.key_in_force(&key.name).await.is_ok_and(|k| k.scheme().is_hybrid());
@@ -229,6 +235,26 @@ impl Admin<'_> {
         let grants = grants(&clients?, &key.clients, end_of_grants(key.grant_days, self.now()))?;
         // Failed attempts have used up epoch numbers, so start above those of earlier orders.
         Ok(CreateKey { acknowledge_fragile, ..key.action(committee, first_number(heads), grants)? })
+    }
+
+    /// Refuses to begin a key under the name of a lost one, unless the options ask for that.
+    pub(super) async fn refuse_lost_name(
+        &self,
+        new: &NewKey,
+        heads: &Heads,
+    ) -> Result<(), AdminError> {
+        // A coordinator could show the lost key's own order as the head.
+        let since = last_recovery(&self.operator.cluster(), u32::MAX);
+        let is_reused = heads.key_order.iter().any(|head| head.order().roster_version >= since);
+        if new.reuse_lost_name || is_reused {
+            return Ok(());
+        }
+        match self.operator.client().is_lost_name(&new.name).await {
+            Ok(true) => Err(AdminError::LostName(new.name.clone())),
+            // The owner of a key to import may be unknown to the cluster. Its signers get a warning.
+            Err(error) if !error.is_denied() || self.operator.reads_all() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Refuses to create a version that exists, since the useless order would still enter the key's

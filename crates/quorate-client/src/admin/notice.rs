@@ -17,6 +17,8 @@ pub enum Notice {
     ReplacesUnfinished(KeyName, Millis),
     /// A list leaves out this key, whose first ceremony did not finish.
     NeverCreated(String),
+    /// A list leaves out this version, which only nodes that do not answer can hold.
+    VersionUnreachable(KeyName, KeyVersion),
     /// A new version omits this client's grant, which ended at this time.
     GrantLeftOut(PartyName, Millis),
     /// The clients that are named for a new version get nothing by that, since the key has an access order.
@@ -38,6 +40,8 @@ pub enum Notice {
     ScheduleNotHybrid(KeyName),
     /// A roster leaves these hybrid keys enough nodes to unwrap, and too few to wrap.
     StopsWrapping(Vec<String>),
+    /// A move completes an unfinished order, or allows fewer absences. The text has the terms.
+    TermsChange(String),
     /// A roster retires nodes that serve, and keeps some that do not.
     #[non_exhaustive]
     RetiresServing {
@@ -106,6 +110,12 @@ impl fmt::Display for Notice {
                 f,
                 "{key} was ordered before, at {at}, and is not created yet: this order replaces that one"
             ),
+            Self::VersionUnreachable(key, version) => {
+                write!(
+                    f,
+                    "version {version} of {key} is left out: nodes that do not answer may hold it"
+                )
+            }
             Self::NeverCreated(key) => {
                 write!(f, "{key} was ordered and never created, and is passed over")
             }
@@ -128,6 +138,7 @@ impl fmt::Display for Notice {
                 "the schedule of versions of {key} is not hybrid, so nodes refuse it from this \
                  version on"
             ),
+            Self::TermsChange(text) => f.write_str(text),
             Self::StopsWrapping(keys) => write!(
                 f,
                 "too few nodes stay to wrap new data under {}, until every seat is filled again",

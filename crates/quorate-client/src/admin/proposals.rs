@@ -46,6 +46,7 @@ impl Client {
         let reader = self.chain_reader()?;
         let admin = Admin::new(&reader);
         let heads = reader.heads(Some(&key.name)).await?;
+        admin.refuse_lost_name(&key, &heads).await?;
         let threshold = admin.threshold(Threshold::HighestOrMajority).await?;
         let committee = admin.choose_committee(&key.nodes, threshold, key.tolerance).await?;
         let client = self.identity();

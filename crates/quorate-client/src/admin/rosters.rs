@@ -96,7 +96,8 @@ impl CheckedRoster {
     }
 
     /// The versions that keep exactly `t` proven shares.
-    pub(crate) fn without_spare(&self) -> &[KeyAtRisk] {
+    #[must_use]
+    pub fn without_spare(&self) -> &[KeyAtRisk] {
         &self.1
     }
 }

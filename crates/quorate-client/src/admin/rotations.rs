@@ -63,7 +63,7 @@ impl Admin<'_> {
         name: &KeyName,
         wanted: &RotationSchedule,
     ) -> Result<Order, AdminError> {
-        let heads = self.operator.heads(Some(name)).await?;
+        let heads = self.operator.key_heads(name).await?;
         let chain = Chain::from_heads(name, &heads)?;
         let newest = self.operator.key_in_force(name).await?;
         let version = first_version(&heads, &chain, newest.version())?;
@@ -91,7 +91,7 @@ impl Admin<'_> {
     /// # Errors
     /// [`AdminError::Invalid`] if no version is left to create, or too few of its nodes are.
     pub async fn renew_rotation(&self, name: &KeyName) -> Result<Order, AdminError> {
-        let heads = self.operator.heads(Some(name)).await?;
+        let heads = self.operator.key_heads(name).await?;
         let chain = Chain::from_heads(name, &heads)?;
         let over = || AdminError::Invalid(format!("{name} has no schedule of versions to renew"));
         let cluster = self.operator.cluster();
@@ -141,8 +141,17 @@ impl Admin<'_> {
     pub async fn move_since(&self, rotate: &RotateKey) -> Result<Option<Order>, AdminError> {
         let name = rotate.name();
         let history = self.operator.history(&[Topic::Key(name.clone())]).await?;
-        let versions = self.operator.versions_in_force(name).await?;
-        let head = self.operator.heads(Some(name)).await?.key_order;
+        self.move_among(rotate, &self.operator.heads(Some(name)).await?, &history).await
+    }
+
+    async fn move_among(
+        &self,
+        rotate: &RotateKey,
+        heads: &Heads,
+        history: &[VerifiedOrder],
+    ) -> Result<Option<Order>, AdminError> {
+        let versions = self.operator.versions_in_force(rotate.name()).await?;
+        let head = &heads.key_order;
         let by_hash: BTreeMap<_, _> = history.iter().map(|order| (order.hash(), order)).collect();
         let chain = successors(head.as_ref(), |o| by_hash.get(&o.order().predecessor).copied());
         let birth = |version| {
@@ -187,7 +196,11 @@ impl Admin<'_> {
 
         let grants = self.unrevoked(&before.create.grants).await?;
         let grants = still_valid(&grants, order.issued_at, now);
-        let moved = self.move_since(before).await?;
+        // A sequel has checked its heads and orders, and a coordinator could answer otherwise now.
+        let moved = match chain.history.as_ref().filter(|_| shares.is_none()) {
+            Some(history) => self.move_among(before, heads, history).await?,
+            None => self.move_since(before).await?,
+        };
         let Some(terms) = Terms::stated(&moved.as_ref().unwrap_or(order).action) else {
             return Ok(None);
         };
@@ -219,7 +232,7 @@ impl Admin<'_> {
     /// # Errors
     /// [`AdminError::Invalid`] if the key has none.
     pub async fn end_rotation(&self, name: &KeyName) -> Result<Order, AdminError> {
-        let heads = self.operator.heads(Some(name)).await?;
+        let heads = self.operator.key_heads(name).await?;
         let chain = Chain::from_heads(name, &heads)?;
         let rotate = end(name, standing(&heads), chain.first_number, self.now())?;
         Ok(self.rotation_order(rotate, None, &heads))

@@ -4,16 +4,19 @@
 //! same records derive the same bytes, and none has to trust another's draft.
 
 use super::{
-    Admin, AdminError, Change, NewShares, chain::Chain, committee::receipts, hybrid::continued,
-    shares::reshare,
+    Admin, AdminError, Change, NewShares,
+    chain::Chain,
+    terms::{check_placement, difference, shape},
 };
-use crate::{key::Key, network::api::Heads};
+use crate::{error::Error, key::Key, network::api::Heads};
+use quorate_control::snapshot;
+use quorate_rpc::Fault;
 use quorate_types::{
     Action, Cluster, Fingerprint, Format, Hash, KeyName, KeyVersion, Millis, Order, Roster, Signed,
-    VerifiedOrder,
+    Terms, VerifiedOrder,
     order::{MAX_ORDER_LIFE, check_rules},
     roster::roster_hash,
-    schedule::{retired, state_refresh},
+    schedule::{self, is_same_place, retired, state_refresh},
     sequel,
 };
 
@@ -37,6 +40,10 @@ pub(crate) struct KeySequel {
     pub(crate) stuck: Vec<String>,
     /// Those of these reasons that no later attempt changes.
     pub(crate) immovable: Vec<String>,
+    /// Those for which a new key would be refused on the same nodes.
+    pub(crate) misplaced: Vec<String>,
+    /// The terms that change, and the unfinished orders that the roster ends.
+    pub(crate) changes: Vec<String>,
 }
 
 impl Basis {
@@ -70,11 +77,15 @@ impl Basis {
     }
 
     /// Returns the head of a key's chain, if it is the move of this version in this sequel. Its ceremony
-    /// has failed or is under way, and another order would need the signers again.
-    fn begun<'h>(&self, heads: &'h Heads, key: &Key) -> Option<&'h VerifiedOrder> {
+    /// has failed or is under way, and another order would need the signers again. An earlier release may
+    /// have derived it with another threshold than the `ordered` one.
+    fn begun<'h>(&self, heads: &'h Heads, key: &Key, ordered: &Order) -> Option<&'h VerifiedOrder> {
+        let threshold = |order: &Order| Some(schedule::committee(order)?.threshold());
         heads.key_order.as_ref().filter(|head| {
             (head.order().roster_hash, head.order().issued_at) == (self.hash, self.issued_at)
                 && sequel::is_part(head.order())
+                && head.hash() != key.epoch().order().hash()
+                && threshold(head.order()) == threshold(ordered)
                 && head.reshare().is_some_and(|to| to.version == key.version())
         })
     }
@@ -82,9 +93,11 @@ impl Basis {
 
 impl Admin<'_> {
     /// Derives the moves of a key's versions, and the order that continues its schedule of versions.
+    /// `observed` is the key as the nodes have signed it a moment ago.
     pub(crate) async fn sequel_of(
         &self,
         name: &KeyName,
+        observed: Option<&snapshot::Key>,
         basis: &Basis,
     ) -> Result<KeySequel, AdminError> {
         // The heads come first, so that the versions are no older than they.
@@ -93,31 +106,27 @@ impl Admin<'_> {
             Some(key) => vec![key],
             None => self.operator.versions_in_force(name).await?,
         };
+        if observed.is_some_and(|key| is_behind(&heads, &versions, key)) {
+            return Err(withheld());
+        }
         let (mut chain, mut sequel) = (Chain::from_heads(name, &heads)?, KeySequel::default());
-        let unsigned = |order: Order| {
-            let signed = Signed::unsigned(order.to_bytes());
-            (order, signed)
-        };
         for key in &versions {
-            let has_moved = |head: &&VerifiedOrder| head.hash() == key.epoch().order().hash();
-            if let Some(head) = basis.begun(&heads, key).filter(|head| !has_moved(head)) {
-                // It precedes the orders of all other versions.
-                sequel.orders.insert(0, (head.order().clone(), head.signed().0.clone()));
-                continue;
-            }
-            match self.follow(key, &mut chain, basis).await {
-                Ok(order) => sequel.orders.extend(order.map(unsigned)),
+            let version = key.version();
+            match Box::pin(self.follow(key, &heads, &mut chain, basis, &mut sequel)).await {
+                Ok(()) => {}
                 Err(AdminError::Call(error)) => return Err(error.into()),
+                Err(AdminError::HeadWithheld(_)) => return Err(withheld()),
                 Err(error @ AdminError::CannotMove { .. }) => {
-                    sequel.stuck.push(error.to_string());
-                    sequel.immovable.push(error.to_string());
+                    sequel.immovable.push(error.to_string())
                 }
-                Err(error) => {
-                    sequel.stuck.push(format!("{name} version {}: {error}", key.version()))
+                Err(error @ AdminError::KeyLost { .. }) => {
+                    sequel.stuck.push(format!("{name} version {version}: {error}"));
                 }
+                Err(error) => sequel.misplaced.push(format!("{name} version {version}: {error}")),
             }
         }
-        match Box::pin(self.schedule_following(&heads, &chain, basis)).await {
+        sequel.stuck.extend(sequel.immovable.iter().chain(&sequel.misplaced).cloned());
+        match Box::pin(self.schedule_following(name, &heads, &mut chain, basis)).await {
             Ok(order) => sequel.orders.extend(order.map(unsigned)),
             Err(AdminError::Call(error)) => return Err(error.into()),
             Err(error) => sequel.stuck.push(format!("the schedule of versions of {name}: {error}")),
@@ -137,49 +146,95 @@ impl Admin<'_> {
         (pinned.epoch().order().hash() == heads.key).then_some(pinned)
     }
 
+    /// Adds the move of one version to a sequel, if it needs one.
     async fn follow(
         &self,
         key: &Key,
+        heads: &Heads,
         chain: &mut Chain,
         basis: &Basis,
-    ) -> Result<Option<Order>, AdminError> {
-        let Some(mut to) = reshare(&basis.roster, key, chain, &NewShares::new(Change::Follow))?
-        else {
-            return Ok(None);
-        };
-        to.committee = continued(key, to.committee, &self.committee_so_far(key, chain).await?)?;
-        // The order states the schedule of refreshes again, which keeps its tolerance for absent nodes.
-        if to.repeat.is_some() {
-            let before = key.epoch().terms();
-            let absent = before.committee.size().saturating_sub(before.q.into());
-            to.q = receipts(&to.committee, absent.try_into().unwrap_or(0)).unwrap_or(to.q);
+        sequel: &mut KeySequel,
+    ) -> Result<(), AdminError> {
+        let ordered = self.newest_order(key, chain).await?;
+        if let Some(head) = basis.begun(heads, key, &ordered) {
+            // It precedes the orders of all other versions.
+            sequel.orders.insert(0, (head.order().clone(), head.signed().0.clone()));
+            return Ok(());
         }
+        let new = NewShares::new(Change::Follow);
+        let Some(to) = self.move_under(&basis.roster, chain, key, &new).await? else {
+            sequel.changes.extend(left_unfinished(key, &ordered, basis));
+            return Ok(());
+        };
+        let change = difference(key, &to);
         let order = basis.order(Action::Reshare(to), chain.head);
         check_rules(&order, &basis.roster).map_err(AdminError::invalid)?;
         chain.advance(&order);
-        Ok(Some(order))
+        sequel.changes.extend(change.map(|text| format!("TERMS CHANGE, as last ordered: {text}")));
+        sequel.orders.push(unsigned(order));
+        Ok(())
     }
 
     async fn schedule_following(
         &self,
+        name: &KeyName,
         heads: &Heads,
-        chain: &Chain,
+        chain: &mut Chain,
         basis: &Basis,
     ) -> Result<Option<Order>, AdminError> {
         let Basis { roster, .. } = basis;
-        let waits = heads.rotation_order.as_ref().is_some_and(|order| {
+        let waiting = heads.rotation_order.as_ref().filter(|order| {
             order.rotation().is_some_and(|rotate| self.now() < rotate.until)
                 && !retired(order.order(), roster).is_empty()
         });
-        if !waits {
-            return Ok(None);
-        }
+        let Some(before) = waiting else { return Ok(None) };
+        // The schedule follows the key's later moves, so none of them may be missing.
+        self.history_of(name, chain).await?;
+        self.orders_after(name, before, chain).await?;
         let again = self.rotation_under(heads, chain, None, roster, basis.issued_at).await?;
         let Some((rotate, refresh)) = again else { return Ok(None) };
         let mut order = basis.order(Action::RotateKey(rotate), heads.rotation);
         refresh.iter().for_each(|repeat| state_refresh(&mut order, repeat));
         quorate_types::absence::allow(&mut order);
         check_rules(&order, roster).map_err(AdminError::invalid)?;
+        if let Some(next) = Terms::stated(&order.action) {
+            check_placement(&self.operator.cluster(), before.order(), next, roster)?;
+        }
         Ok(Some(order))
     }
+}
+
+fn unsigned(order: Order) -> (Order, Signed) {
+    let signed = Signed::unsigned(order.to_bytes());
+    (order, signed)
+}
+
+/// Returns whether a coordinator shows less of a key than the nodes have signed. A move after an older
+/// head would have older terms, and would fork the chain.
+fn is_behind(heads: &Heads, versions: &[Key], observed: &snapshot::Key) -> bool {
+    let number = |head: &VerifiedOrder| Some(Terms::stated(&head.order().action)?.first_number);
+    // The end of a schedule states no terms, and has this number too.
+    let shown = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
+    let scheduled = observed.rotation.as_ref().map(|known| known.schedule.create.first_number);
+    heads.key_order.as_ref().and_then(number) < observed.versions.values().map(|v| v.number).max()
+        || shown.map(|schedule| schedule.create.first_number) < scheduled
+        || versions.last().map(Key::version) < Some(observed.newest().terms.version)
+}
+
+fn withheld() -> AdminError {
+    let text = "it shows older records than the nodes hold; try again, or with --direct";
+    Error::party("the coordinator", Fault::unavailable(text)).into()
+}
+
+/// Words an unfinished move that needs no sequel, and that nodes refuse under another roster.
+fn left_unfinished(key: &Key, ordered: &Order, basis: &Basis) -> Option<String> {
+    let Action::Reshare(to) = &ordered.action else { return None };
+    let (name, version, terms) = (&to.name, to.version, shape(&to.committee, to.q));
+    (ordered.roster_hash != basis.hash && !is_same_place(&key.public().committee, &to.committee))
+        .then(|| {
+            format!(
+                "warning: the move of {name} version {version} to {terms} stays unfinished; order \
+                 it again under the new roster with quorate share reshare"
+            )
+        })
 }

@@ -1,15 +1,17 @@
 //! Orders that give a key new shares, on the same nodes or on others. The public key stays.
 
 use super::{
-    Admin, AdminError, Renewals, Tolerance,
+    Admin, AdminError, Notice, Renewals, Tolerance,
     chain::Chain,
     committee::{committee, indices, receipts},
     hybrid::continued,
+    terms::{absences, check_placement, difference},
 };
 use crate::key::Key;
 use quorate_quorum::holders::{Evidence, Holders, Obstacles};
 use quorate_types::{
-    Action, Committee, KeyName, NodeIndex, Order, Repeat, Reshare, Roster, schedule,
+    Action, Committee, KeyName, KeyVersion, NodeIndex, Order, Repeat, Reshare, Roster, Terms,
+    schedule, sequel,
 };
 use std::sync::Arc;
 
@@ -52,7 +54,8 @@ pub struct NewShares {
     pub change: Change,
     /// The number of the one version that moves; `None` for all.
     pub version: Option<u32>,
-    /// The absences and risks that operators accept. Unchanged nodes keep their risks.
+    /// The absences and risks that operators accept. Unchanged nodes keep their risks. A version that
+    /// follows the roster or leaves a drained node also keeps the absences that it allows.
     pub tolerance: Tolerance,
     /// The seconds for which nodes serve the old shares beside the new ones.
     pub grace: u32,
@@ -97,6 +100,7 @@ impl Admin<'_> {
         for key in &versions {
             orders.extend(self.next_move(&mut chain, key, new).await?);
         }
+        chain.changes.into_iter().for_each(|change| self.notice(change));
         Ok(orders)
     }
 
@@ -113,10 +117,19 @@ impl Admin<'_> {
     ) -> Result<Vec<Key>, AdminError> {
         let mut versions = self.operator.versions_in_force(name).await?;
         let Some((wanted, newest)) = wanted.zip(versions.last().map(Key::version)) else {
+            for version in self.operator.client().unreachable_versions(&versions).await {
+                self.notice(Notice::VersionUnreachable(name.clone(), version));
+            }
             return Ok(versions);
         };
         versions.retain(|key| key.version().get() == wanted);
         if versions.is_empty() {
+            if let Some(version) = KeyVersion::new(wanted).filter(|version| *version < newest)
+                && let Err(error) = self.operator.version_in_force(name, version).await
+                && error.is_key_unreachable()
+            {
+                return Err(error.into());
+            }
             let destroyed = self.operator.client().0.destroyed_versions(name).await;
             let rule = if destroyed.is_ok_and(|all| all.iter().any(|v| v.get() == wanted)) {
                 format!("version {wanted} of {name} was destroyed, and nothing brings it back")
@@ -140,27 +153,55 @@ impl Admin<'_> {
         key: &Key,
         new: &NewShares,
     ) -> Result<Option<Order>, AdminError> {
-        let Some(mut to) = reshare(self.operator.cluster().roster(), key, chain, new)? else {
+        let cluster = self.operator.cluster();
+        let Some(to) = Box::pin(self.move_under(cluster.roster(), chain, key, new)).await? else {
             return Ok(None);
         };
-        let so_far = self.committee_so_far(key, chain).await?;
-        to.committee = continued(key, to.committee, &so_far)?;
         let order = self.order(Action::Reshare(to), chain.head);
         // All versions share one chain. A second order after the old head would fork it.
         chain.advance(&order);
         Ok(Some(order))
     }
+
+    /// Returns the move of one version to the nodes of a roster, which need not be in effect yet.
+    pub(super) async fn move_under(
+        &self,
+        roster: &Roster,
+        chain: &mut Chain,
+        key: &Key,
+        new: &NewShares,
+    ) -> Result<Option<Reshare>, AdminError> {
+        let before = match new.change.keeps_terms() {
+            true => self.newest_order(key, chain).await?,
+            false => key.epoch().order().order().clone(),
+        };
+        let Some(mut to) = reshare(roster, key, &before, chain, new)? else { return Ok(None) };
+        to.committee = continued(key, to.committee, &self.committee_so_far(key, chain).await?)?;
+        // What breaks the rules of every order is refused when it is signed.
+        let action = Action::Reshare(to.clone());
+        if let Some(next) = Terms::from_action(&action).filter(|next| next.check(roster).is_ok()) {
+            check_placement(&self.operator.cluster(), &before, next, roster)?;
+        }
+        let own = key.epoch().terms();
+        let is_unasked = before != *key.epoch().order().order()
+            || absences(&to.committee, to.q) < absences(own.committee, own.q);
+        if new.change.keeps_terms() && is_unasked {
+            chain.changes.extend(difference(key, &to).map(Notice::TermsChange));
+        }
+        Ok(Some(to))
+    }
 }
 
-/// Returns a move, whose committee still lacks its layer.
-pub(super) fn reshare(
+/// Returns a move, whose committee still lacks its layer. `before` has the terms that it builds on.
+fn reshare(
     roster: &Roster,
     key: &Key,
+    before: &Order,
     chain: &Chain,
     new: &NewShares,
 ) -> Result<Option<Reshare>, AdminError> {
     let public = key.public();
-    let terms = key.epoch().terms();
+    let terms = Terms::of_version(&before.action, public.version).ok_or(AdminError::NotMoved)?;
     let repeat = match &new.change {
         Change::Schedule(repeat) => Some(*repeat),
         Change::Renew(renewals) => {
@@ -171,15 +212,21 @@ pub(super) fn reshare(
         }
         _ if new.end_schedule => None,
         // This order supersedes the version's schedule, so it states it again.
-        _ => schedule::refresh(key.epoch().order().order(), public.version),
+        _ => schedule::refresh(before, public.version),
     };
-    let Some((nodes, threshold)) = new.change.apply(roster, &public.committee)? else {
+    let Some((nodes, threshold)) =
+        new.change.apply_to(roster, &public.committee, terms.committee)?
+    else {
         return Ok(None);
     };
     // Identities come from the current roster, which is how a replacement gets its share.
     let committee = committee(roster, &nodes, threshold)?;
     // Risks that operators accepted for these nodes need no second consent.
-    let is_unchanged = indices(&public.committee) == nodes;
+    let is_unchanged = indices(terms.committee) == nodes;
+    let mut q = receipts(&committee, new.tolerance.allow_absent)?;
+    if new.change.keeps_terms() && new.tolerance.allow_absent == 0 {
+        q = sequel::receipts(&terms, &committee);
+    }
     Ok(Some(Reshare {
         name: public.key.clone(),
         version: public.version,
@@ -188,7 +235,7 @@ pub(super) fn reshare(
         suite: public.suite,
         purpose: public.purpose,
         public_key: *public.public_key(),
-        q: receipts(&committee, new.tolerance.allow_absent)?,
+        q,
         committee,
         first_number: chain.first_number,
         grace: new.grace,
@@ -213,6 +260,37 @@ impl Change {
             let known = roster.nodes.iter().map(|n| n.index.get()).collect();
             Err(AdminError::UnknownNode(node.get(), known))
         })
+    }
+
+    /// Returns whether the change is about nodes, and so must not decide anything about a key.
+    fn keeps_terms(&self) -> bool {
+        matches!(self, Self::Follow | Self::Renew(_) | Self::Drain { .. })
+    }
+
+    /// Does [`Self::apply`] for a version that is `held` by one committee, and `ordered` to another.
+    fn apply_to(
+        &self,
+        roster: &Roster,
+        held: &Committee,
+        ordered: &Committee,
+    ) -> Result<Option<(Vec<u16>, u16)>, AdminError> {
+        let of_held = self.apply(roster, held)?;
+        if !self.keeps_terms() || held == ordered {
+            return Ok(of_held);
+        }
+        let (staying, t) = (in_roster(roster, ordered), ordered.threshold().get());
+        let nodes = match *self {
+            Self::Drain { from, .. } if ordered.member(from).is_some() => {
+                return self.apply(roster, ordered);
+            }
+            // An unfinished drain is repeated with another target.
+            Self::Drain { to: Some(to), .. } if ordered.member(to).is_none() => {
+                let stays = |node: &u16| *node == to.get() || staying.contains(node);
+                of_held.map(|(nodes, _)| nodes.into_iter().filter(stays).collect())
+            }
+            _ => of_held.map(|_| staying),
+        };
+        Ok(nodes.map(|nodes| (nodes, t)))
     }
 
     /// Returns the resulting indices and threshold; `None` if the committee is not affected.

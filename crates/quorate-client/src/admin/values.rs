@@ -25,7 +25,7 @@ impl Admin<'_> {
         &self,
         key: &KeyName,
     ) -> Result<(Current, SetKeyState), AdminError> {
-        let heads = self.operator.heads(Some(key)).await?;
+        let heads = self.operator.key_heads(key).await?;
         heads.key_order.ok_or_else(|| AdminError::NoKey(key.clone()))?;
         let current = self.operator.current(&Revised::KeyState(key.clone())).await?;
         let Action::SetKeyState(state) = current.value.clone() else {

@@ -32,7 +32,15 @@ impl Arrangement {
     fn about_store(&self, report: &BackupStatus, now: Millis) -> Option<Diagnostic> {
         let is_current = report.order == self.newest().map(|newest| newest.hash());
         let store = is_current.then(|| backup_store(report));
-        let found = backups::store(store.as_ref()).or_else(|| backups::stale(&store?, now))?;
-        Some(found.with("coordinator", Field::detail(&report.coordinator)))
+        let mut found = backups::store(store.as_ref()).or_else(|| backups::stale(&store?, now))?;
+        if found.is(&codes::BACKUP_INCOMPLETE) {
+            found =
+                Diagnostic { code: &codes::BACKUP_BEHIND, ..found.with("covered", report.covered) };
+        }
+        Some(
+            found
+                .with("coordinator", Field::detail(&report.coordinator))
+                .advising(codes::AWAIT_PASS),
+        )
     }
 }

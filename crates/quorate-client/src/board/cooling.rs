@@ -6,6 +6,7 @@ mod findings;
 mod redraft;
 mod veto;
 
+use super::Board;
 use crate::{
     error::{Error, Missing, NodeRef},
     operator::Operator,
@@ -82,7 +83,10 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    fn announced(&self) -> Option<Order> {
+    /// Returns the order that waits, if it is one. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn announced(&self) -> Option<Order> {
         announced_order(self.posting.as_deref()?)
     }
 
@@ -151,28 +155,31 @@ impl Operator {
     /// # Errors
     /// Fails if no node answers, unless the cluster is too old to have a board.
     pub async fn cooling_off(&self) -> Result<CoolingOff, Error> {
-        self.cooling_off_within(None).await
+        Ok(self.cooling_off_within(None).await?.0)
     }
 
-    /// Like [`Self::cooling_off`]. A node that does not answer a call within `patience` is silent.
+    /// Like [`Self::cooling_off`], with the sections that it has read. A node that does not answer a call
+    /// within `patience` is silent.
     pub(crate) async fn cooling_off_within(
         &self,
         patience: Option<Duration>,
-    ) -> Result<CoolingOff, Error> {
+    ) -> Result<(CoolingOff, Board), Error> {
         let asked = (self.client().0.clock)();
         let (rules, waiting) = tokio::try_join!(
             self.read_beside(Section::Cooling, patience),
             self.read_beside(Section::Waiting, patience)
         )?;
-        let mut others = Vec::new();
+        let (sections, mut others) = ([Section::Mandates, Section::Approvers], Vec::new());
         if courses(&rules, &[]).values().any(|course| course.posting.is_none()) {
-            let sections = [Section::Mandates, Section::Approvers];
             others =
                 try_join_all(sections.map(|section| self.read_beside(section, patience))).await?;
         }
         let now = (self.client().0.clock)();
         let cooling = CoolingOff::new(&self.cluster(), &rules, &waiting, &others, [asked, now]);
-        Ok(CoolingOff { owner: self.client().owner_rule_in(&rules), ..cooling })
+        let cooling = CoolingOff { owner: self.client().owner_rule_in(&rules), ..cooling };
+        let mut board = Board::from([(Section::Cooling, rules), (Section::Waiting, waiting)]);
+        board.extend(sections.into_iter().zip(others));
+        Ok((cooling, board))
     }
 
     /// Reads only the rules, and only through coordinators, for a warning that the nodes check again.

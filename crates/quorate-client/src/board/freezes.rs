@@ -16,7 +16,7 @@ use quorate_control::{findings::orders, snapshot::health::ActiveFreeze};
 use quorate_crypto::PublicKey;
 use quorate_quorum::board::Reading;
 use quorate_rpc::FaultKind;
-use quorate_types::{Cluster, Format, Hash, Millis, NodeIndex, text::one_line};
+use quorate_types::{Cluster, Hash, Millis, NodeIndex, text::one_line};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A freeze that is in force at some nodes, by their signed word.
@@ -144,7 +144,7 @@ impl FreezeList {
                 frozen.nodes.push(*node);
                 frozen.lacking.retain(|other| other != node);
             }
-            let own = OwnFreezes::from_bytes(&listing.body.annex).map_or(Vec::new(), |own| own.0);
+            let own = OwnFreezes::from_annex(&listing.body.annex).map_or(Vec::new(), |own| own.0);
             let name = NodeRef::from_roster(cluster.roster(), *node).name;
             let name = name.map_or(node.to_string(), |name| name.to_string());
             freezes.extend(own.into_iter().map(|own| Frozen {

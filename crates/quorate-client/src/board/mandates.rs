@@ -365,7 +365,7 @@ impl Admin<'_> {
             quick_deletion: new.quick_deletion,
         };
         mandate.check().map_err(AdminError::invalid)?;
-        self.check_seats(&mandate)?;
+        self.check_seats(&mandate, self.operator.cluster().roster())?;
         Ok(Notice::Mandate(mandate))
     }
 
@@ -381,13 +381,17 @@ impl Admin<'_> {
     }
 
     /// Refuses a committee on which operators could not create a key themselves.
-    fn check_seats(&self, mandate: &Mandate) -> Result<(), AdminError> {
+    pub(crate) fn check_seats(
+        &self,
+        mandate: &Mandate,
+        roster: &quorate_types::Roster,
+    ) -> Result<(), AdminError> {
         let (operator, kind) = (self.operator, (Purpose::Decrypt.suite(), Purpose::Decrypt));
         for seat in &mandate.seats {
             let single = Mandate { seats: vec![seat.clone()], ..mandate.clone() };
             let create = single.creation(&mandate.prefix, KeyVersion::FIRST, kind, 1, now());
             let order = operator.draft(Action::CreateKey(create), Hash::default(), self.life);
-            check_rules(&order, operator.cluster().roster()).map_err(AdminError::invalid)?;
+            check_rules(&order, roster).map_err(AdminError::invalid)?;
         }
         Ok(())
     }

@@ -112,12 +112,18 @@ pub struct Pending {
 /// Returns the node that `next` renews: the one whose identity is all that differs from `before`.
 #[must_use]
 pub fn renewed<'r>(before: &Roster, next: &'r Roster) -> Option<&'r NodeEntry> {
+    let new = replaced(before, next)?;
+    (NodeEntry { identity: new.identity, ..before.node(new.index)?.clone() } == *new).then_some(new)
+}
+
+/// Returns the new node, if `next` differs from `before` only in who has one index.
+pub(crate) fn replaced<'r>(before: &Roster, next: &'r Roster) -> Option<&'r NodeEntry> {
     let is_alike = before.nodes.len() == next.nodes.len()
         && (&before.cluster, &before.coordinators) == (&next.cluster, &next.coordinators)
         && (&before.operators, before.quorum) == (&next.operators, next.quorum);
     let mut changed = before.nodes.iter().zip(&next.nodes).filter(|(old, new)| old != new);
     let (old, new) = changed.next().filter(|_| is_alike && changed.next().is_none())?;
-    (NodeEntry { identity: new.identity, ..old.clone() } == *new).then_some(new)
+    (old.index == new.index && old.identity != new.identity).then_some(new)
 }
 
 impl Pending {
@@ -144,20 +150,21 @@ impl Pending {
     #[doc(hidden)]
     #[must_use]
     pub fn renewal_advice(&self, cluster: &Cluster) -> Option<String> {
-        // A replacement under the same name and address looks alike, and has no code.
+        // A replacement can look alike, and one from a file has no code.
+        let name = self.renews(cluster)?;
         Some(format!(
-            "quorate cluster renew {} --code CODE, with the code from its administrator; only for a \
-             replaced machine: quorate order approve {}",
-            self.renews(cluster)?,
+            "quorate cluster renew {name} --code CODE, with the code from its administrator; for a new \
+             machine, quorate cluster replace {name} --code CODE, or without an invitation: quorate \
+             order approve {}",
             self.short_id()
         ))
     }
 
-    /// Returns the node whose identity it would rotate, while it needs signatures.
+    /// Returns the node that it would renew or replace, while it needs signatures.
     pub(super) fn renews(&self, cluster: &Cluster) -> Option<PartyName> {
         let (Papers::Roster(chain), Stage::Open) = (&self.papers, &self.stage) else { return None };
         let next = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;
-        Some(renewed(cluster.roster(), &next)?.name.clone())
+        Some(cluster.roster().node(replaced(cluster.roster(), &next)?.index)?.name.clone())
     }
 
     /// Returns the orders that it has; none for other papers.

@@ -25,6 +25,7 @@ pub(super) fn losses(
         |a: &Approver| a.is_operator && current.is_operator(&a.key) && !next.is_operator(&a.key);
     let mut found = Vec::from_iter(backups(seen, next));
     found.extend(mandates(seen, next));
+    found.extend(coming_mandates(seen, next));
     found.extend(rules::without_approvers(&seen.snapshot, leaves, Onset::WithEffect));
     found.extend(schedules(listed, current, next));
     found.extend(own_successors(seen, current, next));
@@ -71,6 +72,25 @@ fn mandates(seen: &Observation, next: &Roster) -> Vec<Consequence> {
         Some(loss(&mandate.holder, what).with_remedy(remedy))
     });
     stopped.collect()
+}
+
+/// A sequel takes only mandates in force along, since signing it must approve nothing else.
+fn coming_mandates(seen: &Observation, next: &Roster) -> Option<Consequence> {
+    let leaves = |identity| {
+        seen.snapshot.roster.node_by_identity(identity).is_some()
+            && next.node_by_identity(identity).is_none()
+    };
+    let waits = |order| seen.snapshot.cooling().any(|decision| decision.stamp.order == order);
+    let coming = seen.mandates.iter().flatten().filter(|status| {
+        (status.stage == MandateStage::Proposed || waits(status.order))
+            && status.committees.iter().any(|c| c.members().iter().any(|m| leaves(&m.identity)))
+    });
+    let coming: Vec<_> = coming
+        .map(|m| format!("the mandate for {} (order {})", m.prefix, m.order.short()))
+        .collect();
+    let what = "is not in force yet, and will begin paused, as a node of its committees leaves";
+    let remedy = "once it is in force, run: quorate cluster renew";
+    (!coming.is_empty()).then(|| loss(names(coming), what).with_remedy(remedy))
 }
 
 fn schedules(listed: &[ListedSchedule], current: &Roster, next: &Roster) -> Option<Consequence> {

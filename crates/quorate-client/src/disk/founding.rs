@@ -8,7 +8,7 @@ use crate::disk::{
     home::{Home, HomeError, Role},
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{ClusterBundle, armor, cluster_bundle};
+use quorate_types::{Cluster, ClusterBundle, armor, cluster_bundle};
 use std::path::Path;
 
 /// The name of the file with an operator's public card.
@@ -21,6 +21,39 @@ pub const OPERATOR_CARD: &str = "operator.card";
 pub fn name_founders(dir: &Path, founders: &[PublicKey]) -> Result<(), HomeError> {
     let text = cluster_bundle::founders_text(founders);
     Ok(file::replace(&dir.join(cluster_bundle::FOUNDERS), text.as_bytes(), 0o644)?)
+}
+
+/// Precedes the founders' threshold at the end of a first roster's nonce.
+const SETTINGS: [u8; 6] = *b"QHOME1";
+
+/// Makes the nonce of a first roster state the settings of all operators' homes, also of later ones:
+/// they are strict, and have this default threshold. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn with_settings(mut nonce: [u8; 32], threshold: u16) -> [u8; 32] {
+    nonce[24..30].copy_from_slice(&SETTINGS);
+    nonce[30..].copy_from_slice(&threshold.to_be_bytes());
+    nonce
+}
+
+/// The settings that the founders have signed for a new home.
+#[derive(Default)]
+pub(super) struct Settings {
+    pub(super) is_strict: bool,
+    pub(super) threshold: Option<u16>,
+}
+
+impl Settings {
+    pub(super) fn new(role: Role, cluster: &Cluster) -> Self {
+        let Some((genesis, _)) = cluster.roster_at(1) else { return Self::default() };
+        let [rest @ .., high, low] = genesis.nonce;
+        if role != Role::Operator || !rest.ends_with(&SETTINGS) {
+            return Self::default();
+        }
+        // The threshold was chosen for that many nodes, and may be too low for more.
+        let fits = genesis.nodes.len() == cluster.roster().nodes.len();
+        Self { is_strict: true, threshold: fits.then_some(u16::from_be_bytes([high, low])) }
+    }
 }
 
 /// Completes a home from the bundle in it.

@@ -147,7 +147,7 @@ impl Home {
             state: None,
             config,
             renew: Vec::new(),
-            strict: false,
+            strict: founding::Settings::new(new.role, new.cluster).is_strict,
             workload: None,
             cluster: new.cluster.clone(),
         };
@@ -176,7 +176,7 @@ impl Home {
             state: None,
             config,
             renew: Vec::new(),
-            strict: false,
+            strict: founding::Settings::new(role, cluster).is_strict,
             workload: None,
             cluster: cluster.clone(),
         };
@@ -454,7 +454,8 @@ impl Home {
         let comment =
             "# A Quorate home. `fingerprint` pins the cluster: everything is verified from it.\n";
         let body = toml::to_string(&self.config).expect("strings, a number and a list are TOML");
-        format!("{comment}{body}")
+        let strict = if self.strict { "strict = true\n" } else { "" };
+        format!("{comment}{strict}{body}")
     }
 }
 
@@ -462,7 +463,7 @@ fn new_config(role: Role, cluster: &Cluster, threshold: Option<u16>) -> HomeConf
     HomeConfig {
         fingerprint: cluster.fingerprint().to_string(),
         role,
-        threshold,
+        threshold: threshold.or(founding::Settings::new(role, cluster).threshold),
         coordinators: Vec::new(),
     }
 }

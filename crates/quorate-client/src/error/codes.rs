@@ -65,7 +65,7 @@ codes! {
         "The key demands canaries, and too few nodes have a valid one";
 
     // Access
-    UNKNOWN_CLIENT "unknown_client", FINAL, Manual("`quorate client add NAME PUBLIC-KEY`"),
+    UNKNOWN_CLIENT "unknown_client", FINAL, Run("`quorate client list`"),
         "The client is unknown or revoked";
     NOT_GRANTED "not_granted", FINAL, GRANT, "The client has no grant for the key";
     GRANT_EXPIRED "grant_expired", FINAL, GRANT, "The client's grant has expired";

@@ -1,8 +1,8 @@
 //! Reads each needed section of the board once.
 
-use super::{Observation, Observer};
+use super::{Observation, Observer, Scope};
 use crate::board::{
-    CoolingOff, CoolingStage, FreezeList, Inbox, Papers, PendingOrders, Reading, Stage,
+    Board, CoolingOff, CoolingStage, FreezeList, Inbox, Papers, PendingOrders, Reading, Stage,
     approval_rules_in, mandates_in,
 };
 use futures_util::future::join_all;
@@ -15,7 +15,7 @@ use quorate_control::{
 use quorate_quorum::cooling::courses;
 use quorate_rpc::FaultKind;
 use quorate_types::Cluster;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The sections whose postings can wait, though only that of the rules states their stages.
 const STAGED: [Section; 2] = [Section::Mandates, Section::Approvers];
@@ -73,7 +73,7 @@ impl Observer<'_> {
     async fn sections(
         &self,
         mut needed: BTreeSet<Section>,
-        board: &mut BTreeMap<Section, Reading>,
+        board: &mut Board,
         reports: &mut Reports,
     ) {
         needed.retain(|section| !reports.board.contains_key(section));
@@ -94,6 +94,16 @@ impl Observer<'_> {
                 .whole(reading.map(|reading| postings(board.entry(section).or_insert(reading))));
             reports.board.insert(section, kept);
         }
+    }
+}
+
+impl Scope {
+    /// Returns the sections of a board that the scope needs, and for which no node was silent.
+    pub(crate) fn reusable(&self, board: &Board) -> Board {
+        let needed = self.parts.iter().flat_map(|part| sections(*part));
+        let whole =
+            needed.filter_map(|s| board.get_key_value(s)).filter(|(_, r)| r.silent.is_empty());
+        whole.map(|(section, reading)| (*section, reading.clone())).collect()
     }
 }
 
@@ -125,7 +135,11 @@ fn postings(reading: &Reading) -> Postings {
 
 fn freezes(list: &FreezeList) -> Vec<Freeze> {
     let all = list.freezes.iter().cloned();
-    all.map(|f| Freeze { order: f.order, target: f.target, by: f.by, until: f.until }).collect()
+    let entries = all.map(|f| {
+        let node = f.nodes.first().copied().filter(|_| f.order.is_none());
+        Freeze { order: f.order, node, target: f.target, by: f.by, until: f.until }
+    });
+    entries.collect()
 }
 
 fn waiting(cooling: &CoolingOff) -> Vec<Waiting> {

@@ -1,7 +1,10 @@
 //! The before-and-after of papers, for those who sign or veto them.
 
-use super::{Observation, Observer, Scope};
-use crate::{board::Papers, operator::Operator};
+use super::Scope;
+use crate::{
+    board::{Board, Papers},
+    operator::Operator,
+};
 use quorate_control::{
     decision::Step,
     predict::predict,
@@ -9,13 +12,16 @@ use quorate_control::{
     snapshot::{Part, Snapshot},
 };
 use quorate_types::Action;
-use std::{borrow::Cow, sync::Mutex};
+use std::borrow::Cow;
+
+/// The most orders whose changes one command looks up. Each can cost a call to every node.
+pub const MAX_EXPLAINED: usize = 100;
 
 impl Operator {
-    /// Says what each of several papers changes, also if it waits already. The sections of the board
-    /// in an earlier observation are not read again. Not a stable interface.
+    /// Says what each of several papers changes, also if it waits already. The sections in `board`
+    /// are not read again. Not a stable interface.
     #[doc(hidden)]
-    pub async fn explain(&self, papers: &[Papers], earlier: Option<Observation>) -> Vec<Vec<Row>> {
+    pub async fn explain(&self, papers: &[Papers], board: Board) -> Vec<Vec<Row>> {
         let cluster = self.cluster();
         let all: Vec<Vec<Step>> = papers.iter().map(|papers| papers.steps(&cluster)).collect();
         let mut scope = Scope::for_papers(papers, &cluster);
@@ -27,9 +33,7 @@ impl Operator {
         }
         // Only the warnings for a roster's signers need these.
         scope.parts.retain(|part| ![Part::Proposals, Part::Freezes].contains(part));
-        let observer = Observer { operator: self, scope: &scope, failures: Mutex::default() };
-        let board = earlier.map(|earlier| earlier.board).unwrap_or_default();
-        let snapshot = Box::pin(observer.observe(board)).await.snapshot;
+        let snapshot = self.observe_with(&scope, board).await.snapshot;
         let explained = all.iter().map(|steps| {
             let before = unsubmitted(&snapshot, steps);
             [rows::rows(&before, &predict(&before, steps)), rows::gaps(&before)].concat()

@@ -54,7 +54,7 @@ impl Admin<'_> {
             Box::pin(self.operator.observe_health(depth, status)).await;
         // A client sees only its own part, and a monitor must keep working during an upgrade.
         let is_by_design = |reason: &Unknown| match reason {
-            Unknown::Denied | Unknown::Unsupported => true,
+            Unknown::Denied | Unknown::Unsupported | Unknown::Direct => true,
             Unknown::CutOff(_) => depth == Depth::FirstKeys,
             _ => false,
         };

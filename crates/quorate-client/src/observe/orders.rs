@@ -113,7 +113,10 @@ impl Observer<'_> {
             // Inventories leave out an order that waits or was vetoed, and yet its withdrawals act.
             let orders = waiting.filter_map(|waiting| waiting.decision.as_ref()?.order());
             let narrowing = orders.filter(|order| stated_effect(order).withdraws);
-            return narrowing.filter_map(|order| Some(order.action.revises()?.0)).collect();
+            let announced = narrowing.filter_map(|order| Some(order.action.revises()?.0));
+            // Announcements expire, but nodes up to 0.1.2 give no other hint.
+            let named = reports.inventory.iter().flatten().flat_map(Inventory::to_read);
+            return announced.chain(named.cloned()).collect();
         }
         // The wait of a group depends on the grants of the keys that have rules of their own.
         let has = |group: &GroupName| self.scope.settings.contains(&Revised::Group(group.clone()));

@@ -10,7 +10,7 @@ use crate::{
     timing::CALL_TIMEOUT,
 };
 use quorate_rpc::{BoxFuture, Deadline, Fault};
-use quorate_types::{VerifiedOrder, order::ORDER_CLOCK_SLACK};
+use quorate_types::{Cluster, VerifiedOrder, order::ORDER_CLOCK_SLACK};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,6 +19,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub struct OrderCursor {
     /// The last number that was read of each node.
     positions: BTreeMap<u32, u64>,
+    /// The version of the roster under which they were last read. Earlier releases stored none.
+    #[serde(default)]
+    roster: u32,
     /// The hashes of the orders that the reader got last. Other nodes will report them too.
     recent: VecDeque<String>,
     /// A time before which every node's arrivals have been read.
@@ -50,6 +53,18 @@ impl OrderCursor {
         for order in &orders[orders.len().saturating_sub(MAX_RECENT)..] {
             self.is_news(order);
         }
+    }
+
+    /// A new identity numbers its orders anew. If no node is left to report what the old positions
+    /// would skip, as after a recovery, the reader starts over.
+    fn follow(&mut self, cluster: &Cluster) {
+        let newest = cluster.roster();
+        if let Some((known, _)) = cluster.roster_at(self.roster)
+            && known.nodes.iter().all(|node| newest.node_by_identity(&node.identity).is_none())
+        {
+            self.positions = newest.nodes.iter().map(|node| (node.index.get().into(), 0)).collect();
+        }
+        self.roster = self.roster.max(newest.version);
     }
 
     /// Returns whether the reader lacks an order, and remembers it.
@@ -84,6 +99,7 @@ impl Operator {
     ) -> BoxFuture<'a, Result<Vec<VerifiedOrder>, Error>> {
         Box::pin(async move {
             self.client.0.ask_roster_once().await?;
+            cursor.follow(&self.cluster());
             let mut pass = cursor.pass.take().unwrap_or_else(|| Pass {
                 begun: (self.client.0.clock)().0,
                 open: self.cluster().roster().nodes.iter().map(|n| n.index.get().into()).collect(),

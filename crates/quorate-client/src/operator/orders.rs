@@ -35,6 +35,19 @@ impl Operator {
         Ok(heads)
     }
 
+    /// Does [`Self::heads`] for a key that is meant to exist. Not a stable interface.
+    ///
+    /// # Errors
+    /// Also an outage if the chain is empty, and the nodes that answer may have missed the creation.
+    #[doc(hidden)]
+    pub async fn key_heads(&self, key: &KeyName) -> Result<Heads, Error> {
+        let heads = self.heads(Some(key)).await?;
+        if heads.key != Hash::default() {
+            return Ok(heads);
+        }
+        self.key_in_force(key).await.err().filter(Error::is_key_unreachable).map_or(Ok(heads), Err)
+    }
+
     /// Verifies that `bytes` are the order with the hash `head`. Empty bytes mean no order.
     fn verify_head(
         &self,

@@ -24,6 +24,11 @@ impl Operator {
         self.parties.is_direct()
     }
 
+    /// Returns whether this operator calls the roster's coordinators.
+    pub(crate) fn asks_coordinators(&self) -> bool {
+        self.parties.coordinators_asked(self.cluster().roster()).is_some()
+    }
+
     /// Makes one call to one node, through each coordinator in turn. The fault is unsigned.
     pub(crate) async fn call_node(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
         let call = call.to_bytes();

@@ -146,12 +146,19 @@ impl Ordering<'_> {
         let cluster = self.operator.cluster();
         let (steps, scope) =
             (papers.steps(&cluster), Scope::for_papers(std::slice::from_ref(&papers), &cluster));
+        let is_rule = matches!(papers, Papers::Posting(_) | Papers::Backup(_));
+        let board =
+            self.board.filter(|_| is_rule).map(|all| scope.reusable(all)).unwrap_or_default();
         let observe = async {
-            if self.observed.is_some() { None } else { Some(self.operator.observe(&scope).await) }
+            if self.observed.is_some() {
+                None
+            } else {
+                Some(self.operator.observe_with(&scope, board).await)
+            }
         };
         let read =
             Box::pin(async { tokio::join!(observe, Box::pin(self.operator.hearsay(&steps))) });
-        let is_single = matches!(&papers, Papers::Orders(orders) if orders.len() == 1);
+        let is_single = is_rule || matches!(&papers, Papers::Orders(orders) if orders.len() == 1);
         let compare = Box::pin(self.compare(papers));
         // Side by side, so that a node that hangs does not delay a revocation twice. The readings of a
         // set would together exceed the calls that a node admits.

@@ -26,7 +26,7 @@ use earlier::Earlier;
 use late::LateFinds;
 use quorate_board::{VerifiedPosting, lasting::Lasting};
 use quorate_crypto::hash::Label;
-use quorate_recovery::{Recovery, VersionId, volume::Volume};
+use quorate_recovery::{Recovery, Remains, VersionId, reinstated};
 use quorate_types::{
     Action, Disabled, Format, Hash, KeyName, Millis, NodeIndex, PartyName, SetKeyState, Signed,
     SignedOrder, VerifiedOrder,
@@ -78,7 +78,9 @@ pub enum KeptDisabled {
 pub struct Review {
     /// The keys that a confirmation enables.
     pub keys: Vec<KeyName>,
-    /// Who could use them.
+    /// The keys that stay disabled by their mandates' holders, who can then enable them again.
+    pub returned: Vec<KeyName>,
+    /// Who could use the keys of both kinds.
     pub access: AccessList,
     /// The keys that stay disabled.
     pub kept: BTreeMap<KeyName, KeptDisabled>,
@@ -111,8 +113,8 @@ pub struct Review {
     unexpired: Unexpired,
     refreshes: Refreshes,
     values: Values,
-    /// The state that each key gets, where that differs from its hold.
-    wanted: BTreeMap<KeyName, SetKeyState>,
+    /// The state that each key gets, where that differs from its hold, with its [`reinstated::bound`].
+    wanted: BTreeMap<KeyName, (SetKeyState, Option<u16>)>,
     finish: bool,
 }
 
@@ -176,7 +178,7 @@ impl Review {
         operator.put_rosters(operator.cluster().chain()).await?;
         let holdings = Holdings::prove(operator, recovery).await?;
         let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
-        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.is_back(to));
+        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.can_serve(to));
         if back.is_empty() {
             return Err(RecoveryError::NothingBack);
         }
@@ -190,8 +192,9 @@ impl Review {
         let mut partly_signed =
             partly_signed::find(&operator.cluster(), &found, plan.survey().orders());
         partly_signed.retain(|found| !plan.survey().is_about_namesake(&found.order));
-        folder.confirmations().into_iter().for_each(|frames| found.append(frames));
-        let mut file = folder.plan_file()?;
+        let confirmations = folder.confirmations(recovery, &operator.cluster());
+        confirmations.into_iter().for_each(|frames| found.append(frames));
+        let mut file = plan.sources(folder.plan_file()?)?;
         let postings: Vec<Lasting> = file.all().collect();
         let late_postings: Vec<Lasting> = found.all().filter(|p| !postings.contains(p)).collect();
         let (frames, lifted) =
@@ -218,6 +221,7 @@ impl Review {
         let outlook = Outlook::new(plan.survey(), plan.fates(), plan.choices());
         let mut review = Self {
             keys: Vec::new(),
+            returned: Vec::new(),
             access: AccessList::default(),
             kept: BTreeMap::new(),
             enabled: 0,
@@ -234,7 +238,7 @@ impl Review {
             known_until: outlook.known_until,
             awaited: awaited.into_iter().map(|to| (to.name.clone(), to.version)).collect(),
             old_pieces,
-            restrictions,
+            restrictions: restrictions.with_stranded(recovery, &file),
             late_postings,
             unexpired,
             refreshes: Refreshes::new(operator, recovery, &holdings),
@@ -248,10 +252,11 @@ impl Review {
         let weakened = review.restrictions.weakened_by(&review.unproven);
         let is_in_doubt =
             |key: &KeyName| weakened.contains(key) || earlier.doubts(recovery, &late, key);
+        let bound = |key: &KeyName| earlier.holders_bound(recovery, &late, key);
         for hold in recovery.holds() {
-            review.decide(hold, states_before, is_in_doubt, options);
+            review.decide(hold, states_before, is_in_doubt, bound, options);
         }
-        review.access = review.values.list(&review.keys, now());
+        review.access = review.values.list(&[&review.keys[..], &review.returned].concat(), now());
         Ok(review)
     }
 
@@ -272,7 +277,7 @@ impl Review {
         unrenewed.extend(self.restrictions.renew(operator, recovery).await?);
         let thaw = match &self.restrictions.to_lift[..] {
             [] => None,
-            hashes => Some(release::sign(operator, folder, hashes).await?),
+            hashes => Some(release::sign(operator, folder, recovery, hashes).await?),
         };
         let awaits_operators = thaw.as_ref().is_some_and(|thaw| !thaw.has_quorum());
         let mut result = Confirmed { unrenewed, awaits_operators, ..Confirmed::default() };
@@ -333,6 +338,7 @@ impl Review {
         hold: &VerifiedOrder,
         states_before: impl Fn(&KeyName) -> Option<[SetKeyState; 2]>,
         is_in_doubt: impl Fn(&KeyName) -> bool,
+        bound: impl Fn(&KeyName) -> Option<u16>,
         options: &ConfirmOptions,
     ) {
         let Some(key) = hold.key_state().map(|state| state.name.clone()) else { return };
@@ -341,7 +347,11 @@ impl Review {
             return;
         };
         if current.base.as_ref().map(VerifiedOrder::hash) != Some(hold.hash()) {
+            let is_reinstated = current.base.iter().any(|o| reinstated::bound(o.order()).is_some());
             match held.disabled {
+                Disabled::All if is_reinstated => {
+                    self.kept.insert(key, KeptDisabled::AsBefore);
+                }
                 Disabled::All => drop(self.kept.insert(key, KeptDisabled::Changed)),
                 Disabled::Versions(_) => self.enabled += 1,
             }
@@ -374,9 +384,16 @@ impl Review {
             }
             None => self.keys.push(key.clone()),
         }
+        // The holder gets its key back only where operators would enable it.
+        let is_free = matches!(kept, None | Some(KeptDisabled::AsBefore))
+            && !options.except.contains(&key)
+            && !self.awaits_withdrawal(&key);
+        let bound = bound(&key).filter(|_| is_free);
+        self.returned.extend((bound.is_some() && kept.is_some()).then(|| key.clone()));
         // A key that stays disabled still gets the demands of a late find.
-        if state != *held {
-            self.wanted.insert(key, SetKeyState { revision: current.next_revision(), ..state });
+        if state != *held || bound.is_some() {
+            state.revision = current.next_revision();
+            self.wanted.insert(key, (state, bound));
         }
     }
 
@@ -394,18 +411,19 @@ impl Review {
             cluster.roster().operators.iter().partition(|entry| entry.key == identity.public());
         let own = own.first().ok_or(RecoveryError::NotOperator)?;
         let earlier = EarlierSigners::read(folder, recovery, &cluster);
-        let (mut volume, mut complete) = (Volume::default(), Vec::new());
+        let (mut file, mut complete) = (Remains::default(), Vec::new());
         let mut missed = BTreeSet::new();
-        for (key, state) in &self.wanted {
+        for (key, (state, bound)) in &self.wanted {
             let Some((current, _)) = self.values.state(key) else { continue };
             let action = Action::SetKeyState(state.clone());
-            let draft = operator.draft_change(current, action, ORDER_LIFE);
+            let mut draft = operator.draft_change(current, action, ORDER_LIFE);
+            bound.iter().for_each(|bound| reinstated::mark(&mut draft, *bound));
             let mut signed = (earlier.order(&draft, current, &self.values, &mut result.outdated))
                 .unwrap_or_else(|| Signed::unsigned(draft.to_bytes()));
             let mut alone = Signed::unsigned(signed.body.clone());
             operator.sign(&mut alone, Label::SIG_ORDER)?;
             alone.signers().iter().for_each(|signer| signed.add(*signer));
-            volume.push(&SignedOrder(alone));
+            file.add(&SignedOrder(alone));
             let signed = SignedOrder(signed);
             if let Ok(order) = VerifiedOrder::verify(&cluster, &signed) {
                 complete.push(order);
@@ -416,7 +434,7 @@ impl Review {
             missed.extend(others.iter().map(|entry| entry.key).filter(|key| lacks(*key)));
         }
         if let Some(thaw) = thaw {
-            volume.push(thaw.signed());
+            file.add(thaw.signed());
             let keys = others.iter().map(|entry| entry.key).filter(|_| !thaw.has_quorum());
             missed.extend(keys.filter(|key| !thaw.operators().contains(key)));
         }
@@ -424,10 +442,10 @@ impl Review {
         others.retain(|entry| missed.contains(&entry.key));
         result.others = others.into_iter().map(|entry| entry.plain_name()).collect();
         // The next operator must know the late finds, or would restore other states.
-        self.late.iter().chain(&self.untaken).for_each(|order| volume.push(order.signed()));
-        self.late_postings.iter().for_each(|posting| volume.push(posting));
-        seen::record(&mut volume, recovery, &self.values, identity);
-        folder.write_confirmation(&own.plain_name(), &volume.finish())?;
+        self.late.iter().chain(&self.untaken).for_each(|order| file.add(order.signed()));
+        self.late_postings.iter().for_each(|posting| file.add(posting));
+        seen::record(&mut file, recovery, &self.values, identity);
+        folder.write_confirmation(&own.plain_name(), &file.to_volume())?;
         Ok(complete)
     }
 

@@ -17,7 +17,7 @@ use crate::disk::{
     volumes::{DamagedFile, read_volumes},
 };
 use quorate_host::{durable, tree};
-use quorate_recovery::{Choices, Consent, Plan, Recovery, Remains};
+use quorate_recovery::{Authored, Choices, Consent, Manifest, Plan, Recovery, Remains};
 use quorate_types::{Cluster, PartyName, RosterChain};
 use std::{
     fs,
@@ -103,12 +103,21 @@ impl Folder {
         Consent::read(&files, written_at).ok()
     }
 
-    /// Reads each operator's confirmation, as far as it is intact.
-    pub(super) fn confirmations(&self) -> Vec<Remains> {
+    /// Reads each operator's confirmation, unless it lacks a frame that its author has signed for.
+    pub(super) fn confirmations(&self, recovery: &Recovery, cluster: &Cluster) -> Vec<Remains> {
+        let is_own = |list: &Authored<Manifest>| {
+            list.body().subject == recovery.decree().hash()
+                && cluster.roster().is_operator(list.author())
+        };
         let files = tree::files(&self.0.join(CONFIRMATIONS)).0;
         let read = |file: PathBuf| {
             let mut frames = Remains::default();
-            read_volumes(&file, &mut frames).ok().map(|_| frames)
+            read_volumes(&file, &mut frames).ok()?;
+            if !recovery.plan().covers_sources() {
+                return Some(frames);
+            }
+            let list = frames.all().find(is_own)?;
+            list.body().select(&frames)
         };
         files.into_iter().filter_map(read).collect()
     }

@@ -1,7 +1,9 @@
 //! What a recovery would save and lose, for the people who decide about it.
 
 use quorate_crypto::PublicKey;
-use quorate_recovery::{Choices, Disk, Doubts, Fate, Generation, Survey, Version, VersionId};
+use quorate_recovery::{
+    Choices, Disk, Doubts, Fate, Generation, Rival, Survey, Version, VersionId,
+};
 use quorate_types::{Cluster, Hash, KeyName, Millis, NodeIndex, VerifiedOrder};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +47,9 @@ pub struct Outlook {
     pub disks: Vec<Disk>,
     /// The generations whose custodians are needed, because the disks are too few.
     pub custodians: Vec<Generation>,
+    /// The versions that contest a name or a number. Not a stable interface.
+    #[doc(hidden)]
+    pub rivals: Vec<Rival>,
 }
 
 /// The shares of a key version, in the epoch that has the most.
@@ -87,6 +92,7 @@ impl Outlook {
             known_until: known_until(survey),
             disks: survey.disks().iter().copied().collect(),
             custodians: needed_generations(survey, fates),
+            rivals: survey.rivals().to_vec(),
         };
         let saved = fates.iter().filter(|(_, fate)| **fate == Fate::Saved);
         let saved: BTreeSet<&KeyName> = saved.map(|((key, _), _)| key).collect();
@@ -139,8 +145,18 @@ impl Outlook {
     pub fn unsettled(&self) -> BTreeSet<KeyName> {
         let Doubts { lacks_seal, has_fork, unproven_keys, disputed, .. } = &self.doubts;
         let all = self.saved.iter().map(|shares| &shares.id).filter(|_| *lacks_seal || *has_fork);
-        let keys = all.chain(disputed).map(|(key, _)| key).chain(unproven_keys);
+        let rivals = self.rivals.iter().map(|rival| &rival.version);
+        let keys = all.chain(disputed).chain(rivals).map(|(key, _)| key).chain(unproven_keys);
         keys.chain(&self.revivable).cloned().chain(self.left_out()).collect()
+    }
+
+    /// Counts the versions whose loss each signer must accept: those with too few shares, and those of
+    /// today that give way to a rival. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn losses(&self) -> usize {
+        let displaced = self.rivals.iter().filter(|rival| rival.is_current && !rival.is_kept);
+        self.lost.len() + displaced.count()
     }
 
     /// Returns the keys that were not deleted, and of which some version does not come back.

@@ -9,9 +9,11 @@ use crate::{
 use quorate_board::owner;
 use quorate_crypto::IdentityKey;
 use quorate_recovery::{
-    Choices, Fate, Plan, PlanError, Remains, VersionId, identifier, volume::Volume,
+    Berth, Choices, Manifest, Plan, PlanError, Remains, VersionId, identifier, volume::Volume,
 };
-use quorate_types::{Action, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
+use quorate_types::{
+    Action, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder, owner::OwnerError,
+};
 use std::collections::BTreeSet;
 
 /// The fewest digits of a node's code that a signer enters: as many as `prepare` prints, since a
@@ -24,6 +26,8 @@ pub struct Proposal {
     plan: Plan,
     /// The plan's file, if it has yet to be written.
     unwritten: Option<Remains>,
+    /// The versions whose committees break the owner's rule.
+    outside_rule: Vec<(VersionId, OwnerError)>,
 }
 
 /// What a signer accepts.
@@ -72,10 +76,20 @@ impl Proposal {
     /// # Errors
     /// [`RecoveryError::Plan`].
     pub fn new(sources: Sources, choices: Choices) -> Result<Self, RecoveryError> {
+        Self::rehearsal(sources, choices)?.keeping_owner_rule()
+    }
+
+    /// Does [`Self::new`] for a drill, which no key from before the owner's rule fails. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// [`RecoveryError::Plan`].
+    #[doc(hidden)]
+    pub fn rehearsal(sources: Sources, choices: Choices) -> Result<Self, RecoveryError> {
         let mut file = sources.remains;
         let plan = Plan::write(&sources.known, &mut file, choices)?;
-        keep_owner_rule(&plan, &file)?;
-        Ok(Self { plan, unwritten: Some(file) })
+        let outside_rule = check_owner_rule(&plan, &file)?;
+        Ok(Self { plan, unwritten: Some(file), outside_rule })
     }
 
     /// Reads another operator's plan, and computes it again from its sources.
@@ -83,12 +97,26 @@ impl Proposal {
     /// # Errors
     /// [`RecoveryError::Plan`], [`RecoveryError::DamagedPlan`], [`RecoveryError::File`].
     pub fn read(folder: &Folder, home: &Home) -> Result<Self, RecoveryError> {
-        let mut file = folder.plan_file()?;
+        let file = folder.plan_file()?;
         let plan = Plan::read(home.cluster(), &file)?;
+        let mut file = plan.sources(file)?;
         // The author may have chosen sources from before the rule.
         owner_rule::lasting(home).iter().for_each(|rule| file.add(rule));
-        keep_owner_rule(&plan, &file)?;
-        Ok(Self { plan, unwritten: None })
+        let outside_rule = check_owner_rule(&plan, &file)?;
+        Self { plan, unwritten: None, outside_rule }.keeping_owner_rule()
+    }
+
+    /// Returns the versions whose new committees break the owner's rule.
+    #[must_use]
+    pub fn outside_owner_rule(&self) -> Vec<VersionId> {
+        self.outside_rule.iter().map(|(version, _)| version.clone()).collect()
+    }
+
+    /// Returns whether a code is that of a whole offer or a new node in the plan.
+    #[must_use]
+    pub fn has_code(&self, heard: &str) -> bool {
+        let berths = self.plan.berths().iter().map(Berth::code);
+        self.plan.offers().iter().map(Manifest::code).chain(berths).any(|code| names(heard, &code))
     }
 
     /// Returns whether the folder has this operator's signatures on the plan. Not a stable interface.
@@ -153,7 +181,7 @@ impl Proposal {
             return Err(RecoveryError::LosesSeal);
         }
         self.check_codes(&options.node_codes)?;
-        match self.plan.fates().values().filter(|fate| **fate == Fate::Lost).count() {
+        match self.outlook().losses() {
             lost if lost > 0 && !options.accept_lost_keys => Err(RecoveryError::LosesKeys(lost)),
             _ => Ok(()),
         }
@@ -201,18 +229,25 @@ impl Proposal {
         Ok(Signers { signed: names(true), others: names(false), lacking })
     }
 
+    /// The saved committee is no excuse: a key may have moved under the rule after the sources end.
+    fn keeping_owner_rule(self) -> Result<Self, RecoveryError> {
+        let refused =
+            self.outside_rule.first().filter(|_| !self.plan.choices().danger_concentrated);
+        let Some(((key, _), error)) = refused else { return Ok(self) };
+        let remedy =
+            "add newer sources, leave no node out, or accept that with --danger-concentrated";
+        Err(PlanError::Rule(format!("key {key}: {error}; {remedy}")).into())
+    }
+
     fn check_codes(&self, codes: &[String]) -> Result<(), RecoveryError> {
         if self.unwritten.is_some() {
             return Ok(());
         }
-        let digits = |code: &String| code.replace([' ', '-'], "").to_ascii_lowercase();
-        let codes: Vec<String> = codes.iter().map(digits).filter(|c| c.len() >= MIN_CODE).collect();
         let unheard = self.plan.berths().iter().filter(|berth| {
-            let code = berth.code().to_string();
-            !codes.iter().any(|heard| code.starts_with(heard))
+            !self.plan.codes(berth).iter().any(|code| codes.iter().any(|heard| names(heard, code)))
         });
-        let names: Vec<PartyName> = unheard.map(|berth| berth.entry.name.clone()).collect();
-        if names.is_empty() { Ok(()) } else { Err(RecoveryError::Unconfirmed(names)) }
+        let nodes: Vec<PartyName> = unheard.map(|berth| berth.entry.name.clone()).collect();
+        if nodes.is_empty() { Ok(()) } else { Err(RecoveryError::Unconfirmed(nodes)) }
     }
 
     fn pledge(&self, home: &Home) -> Pledge {
@@ -220,24 +255,22 @@ impl Proposal {
     }
 }
 
-/// Refuses a plan that would take keys out of the owner's rule in its sources.
-fn keep_owner_rule(plan: &Plan, file: &Remains) -> Result<(), PlanError> {
+fn names(heard: &str, code: &Hash) -> bool {
+    let digits = heard.replace([' ', '-'], "").to_ascii_lowercase();
+    digits.len() >= MIN_CODE && code.to_string().starts_with(&digits)
+}
+
+/// Refuses a roster that breaks the owner's rule in its sources, and returns the committees that do.
+fn check_owner_rule(
+    plan: &Plan,
+    file: &Remains,
+) -> Result<Vec<(VersionId, OwnerError)>, PlanError> {
     let survey = plan.survey();
     let own = owner::check_recovery(survey.cluster(), plan.roster(), file.all());
     let own = own.map_err(|error| PlanError::Rule(error.to_string()))?;
-    // Others take the places of members that have left, and operators cannot choose which. So one
-    // key must not keep all the others from coming back.
-    let Some(own) = own.filter(|_| !plan.choices().danger_concentrated) else { return Ok(()) };
-    for order in plan.moves() {
-        if let Action::Reshare(to) = &order.action
-            && let Some(version) = survey.versions().get(&(to.name.clone(), to.version))
-            && let Err(error) = own.check_move(version.committee(), &to.committee)
-        {
-            return Err(PlanError::Rule(format!(
-                "key {}: {error}; leave no node out, or accept that with --danger-concentrated",
-                to.name
-            )));
-        }
-    }
-    Ok(())
+    let outside = plan.moves().iter().filter_map(|order| {
+        let Action::Reshare(to) = &order.action else { return None };
+        Some(((to.name.clone(), to.version), own.as_ref()?.check(&to.committee).err()?))
+    });
+    Ok(outside.collect())
 }

@@ -88,7 +88,7 @@ impl Dealings {
         {
             tracing::warn!(%error, "the recovery's folder gets no roster");
         }
-        let unexpired = Unexpired::new(&recovery, &folder.plan_file()?);
+        let unexpired = Unexpired::new(&recovery, &recovery.plan().sources(folder.plan_file()?)?);
         let (files, damaged) = folder.dealings();
         let dealt = Dealt { recovery, parcels: files.all().collect() };
         Ok(Self { readiness: dealt.readiness(damaged), dealt: Arc::new(dealt), unexpired })

@@ -143,7 +143,12 @@ impl Sources {
     /// Verifies the sources, and says what a plan would save. [`super::Proposal`] does that too.
     #[must_use]
     pub fn outlook(&self, choices: &Choices) -> Outlook {
-        let survey = Survey::new(self.cluster(), &self.remains, &choices.adopted);
+        let survey = Survey::choosing(
+            self.cluster(),
+            &self.remains,
+            &choices.adopted,
+            Some(&choices.chosen),
+        );
         Outlook::new(&survey, &survey.fates(choices), choices)
     }
 

@@ -21,14 +21,14 @@ use quorate_quorum::{
     share_audit::{Carrier, ShareAudit, ShareAuditor},
 };
 use quorate_recovery::{
-    Acknowledged, Call, Papers, Remains, SignedBerth, SignedInventory, VersionId,
+    Acknowledged, Call, Manifest, Papers, Remains, SignedBerth, SignedInventory, VersionId,
 };
 use quorate_rpc::{
     Deadline, DialOptions, Dialer, Fault,
     v1::{AskNodesRequest, RecoveryRequest, SealRequest},
 };
 use quorate_types::{
-    Cluster, Endpoint, Format, KeyRecord, NodeIndex, Order, RosterChain, SignedOrder, SignedRoster,
+    Cluster, Endpoint, Format, KeyRecord, NodeIndex, RosterChain, SignedOrder, SignedRoster,
     authority::query::MAX_ORDERS, order::order_hash,
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -104,6 +104,7 @@ impl Sources {
             timeout(SURVIVORS_TIMEOUT, read_new(coordinator, &self.volumes, &mut newer)).await;
         // Only the operator's own files may name new nodes and old disks.
         newer.remove::<SignedBerth>();
+        newer.remove::<Manifest>();
         newer.remove::<SignedInventory>();
         self.remains.append(newer);
         matches!(read, Ok(Ok(true)))
@@ -254,8 +255,6 @@ impl Parties {
     /// Asks the nodes what the orders and rules of all sources did.
     async fn read_acknowledgements(&self, cluster: &Cluster, remains: &mut Remains) {
         let orders = remains.all::<SignedOrder>().map(|signed| signed.0.body);
-        let orders = orders
-            .filter(|body| Order::from_bytes(body).is_ok_and(|o| Acknowledged::is_wanted(&o)));
         let mut hashes: Vec<_> =
             orders.map(|body| order_hash(cluster.fingerprint(), &body)).collect();
         hashes.extend(remains.all::<Lasting>().map(|frame| frame.signed.hash()));

@@ -1,5 +1,6 @@
 //! Derives the papers that follow a roster, signs them, and gathers the other operators' signatures.
 
+use super::guard::outage;
 use crate::{
     admin::{
         Admin, AdminError, BatchProgress,
@@ -8,14 +9,17 @@ use crate::{
     },
     board::Papers,
     error::Error,
+    observe::Scope,
     operator::Operator,
 };
 use quorate_board::{
     Notice, Posting, Section, SignedPosting, VerifiedPosting,
     inbox::Signatures,
     posting::hash_of,
+    renewal::declaration,
     sequel::{self, SignedPaper},
 };
+use quorate_control::snapshot::{Key, Part};
 use quorate_crypto::{PublicKey, hash::Label};
 use quorate_types::{Action, Format, Hash, KeyName, Roster, Signed, SignedOrder, signed::MAX_BODY};
 use std::{
@@ -41,7 +45,13 @@ pub struct Sequel {
     pub stuck: Vec<String>,
     /// The versions among these that never can, such as a hybrid one whose seating is used up.
     pub immovable: Vec<String>,
-    /// Whether some key is among them only because of an outage.
+    /// The versions among these whose nodes would be refused for a new key.
+    pub misplaced: Vec<String>,
+    /// The terms that change, and the unfinished orders that the roster ends.
+    pub changes: Vec<String>,
+    /// Whether [`Self::sign`] declares the roster a renewal, whose submitter then checks it as one.
+    pub declares_renewal: bool,
+    /// Whether some key is stuck only because of an outage.
     pub is_interrupted: bool,
 }
 
@@ -121,8 +131,20 @@ impl Sequel {
     ) -> Result<Self, AdminError> {
         let operator = admin.operator;
         let basis = Arc::new(Basis::new(&operator.cluster(), roster, admin.now()));
-        let names = admin.existing_keys().await?.into_iter().map(|name| (name.clone(), name));
-        let step = |name| derive(operator.for_task(), name, Arc::clone(&basis));
+        // A coordinator's answers are held against the nodes' signed inventories.
+        let snapshot = operator.observe(&Scope::new([Part::Keys])).await.complete()?.snapshot;
+        let is_kept = |name: &KeyName, key: &Key| key.exists() && !snapshot.is_deleted(name);
+        let observed = snapshot.keys.iter().flatten().filter(|(name, key)| is_kept(name, key));
+        let observed: HashMap<_, _> = observed.map(|(name, key)| (name.to_string(), key)).collect();
+        // A coordinator's list alone could leave a key out.
+        let mut names = BTreeSet::from_iter(admin.existing_keys().await?);
+        names.extend(observed.keys().cloned());
+        let names = names.into_iter().map(|name| (name.clone(), name));
+        let step = |name: String| {
+            // The sides of a fork have different heads, and nodes refuse the move anyway.
+            let key = observed.get(&name).copied().filter(|key| key.fork.is_none()).cloned();
+            derive(operator.for_task(), name, key, Arc::clone(&basis))
+        };
         let batch = run_batch(names.collect(), AT_ONCE, |_: &KeySequel| true, step, progress).await;
         let is_outage =
             |error: &AdminError| matches!(error, AdminError::Call(e) if e.is_retryable());
@@ -131,12 +153,15 @@ impl Sequel {
             lanes: Vec::new(),
             stuck: Vec::new(),
             immovable: Vec::new(),
+            misplaced: Vec::new(),
+            changes: Vec::new(),
+            declares_renewal: false,
             is_interrupted: batch.failed.iter().any(|(_, error)| is_outage(error)),
         };
         // A name that no order has created is only the coordinator's word.
         let unread = batch.failed.iter().filter(|(_, e)| !matches!(e, AdminError::NoKey(_)));
         sequel.stuck.extend(unread.map(|(name, error)| format!("{name}: {error}")));
-        for KeySequel { orders, stuck, immovable } in batch.done {
+        for KeySequel { orders, stuck, immovable, misplaced, changes } in batch.done {
             let papers = orders.into_iter().map(|(order, signed)| {
                 let is_move = matches!(order.action, Action::Reshare(_));
                 Paper::new(if is_move { Kind::Move } else { Kind::Schedule }, signed, &basis)
@@ -144,9 +169,25 @@ impl Sequel {
             sequel.lanes.push(papers.collect());
             sequel.stuck.extend(stuck);
             sequel.immovable.extend(immovable);
+            sequel.misplaced.extend(misplaced);
+            sequel.changes.extend(changes);
         }
         sequel.stuck.sort();
-        for (given_at, mandate) in Box::pin(admin.mandates_following(roster)).await? {
+        sequel.changes.sort();
+        Box::pin(sequel.add_mandates(admin)).await?;
+        Box::pin(sequel.gather(operator)).await?;
+        Ok(sequel)
+    }
+
+    async fn add_mandates(&mut self, admin: Admin<'_>) -> Result<(), AdminError> {
+        let (basis, roster) = (&self.basis, &self.basis.roster);
+        for (given_at, mandate) in admin.mandates_following(roster).await? {
+            if let Err(error) = admin.check_seats(&mandate, roster) {
+                let prefix = &mandate.prefix;
+                self.stuck
+                    .push(format!("the mandate for {prefix} needs quorate mandate give: {error}"));
+                continue;
+            }
             // It has the revision of the mandate in force, and outranks that by its time. So whatever
             // ends or replaces that mandate ends these signatures too.
             let issued_at = basis.issued_at.max(given_at.plus(1));
@@ -158,19 +199,26 @@ impl Sequel {
                 expires_at: basis.expires_at(),
                 notice: Notice::Mandate(mandate),
             };
-            sequel.lanes.push(vec![Paper::new(kind, Signed::unsigned(posting.to_bytes()), &basis)]);
+            self.lanes.push(vec![Paper::new(kind, Signed::unsigned(posting.to_bytes()), basis)]);
         }
-        Box::pin(sequel.gather(operator)).await?;
-        Ok(sequel)
+        Ok(())
     }
 
     async fn gather(&mut self, operator: &Operator) -> Result<(), Error> {
         let reading = operator.client().read_board(Section::Inbox, None).await?;
+        // Signatures that did not arrive must not pass for signatures that were not given.
+        reading.require_half().map_err(outage)?;
+        let (own, newest) = (operator.identity().public(), operator.cluster().roster_hash());
         let papers = self.lanes.iter_mut().flatten();
         let mut papers: HashMap<Hash, &mut Paper> =
             papers.map(|paper| (hash_of(&paper.signed.body), paper)).collect();
         for posting in reading.postings.values() {
             let Notice::Sequel(left) = posting.notice() else { continue };
+            // An interrupted command may have reached only the node that is about to lose its store.
+            let is_unspread = reading.holders(posting.hash()).count() < 2;
+            if is_unspread && self.basis.hash != newest && posting.operators().contains(&own) {
+                continue;
+            }
             for given in left.papers.iter().filter(|_| left.roster == self.basis.hash) {
                 let Some(paper) = papers.get_mut(&given.hash) else { continue };
                 for signer in posting.operators() {
@@ -207,7 +255,8 @@ impl Sequel {
     pub async fn sign(&mut self, admin: Admin<'_>) -> Result<(), AdminError> {
         let (operator, basis) = (admin.operator, &self.basis);
         let (own, quorum) = (operator.identity().public(), usize::from(basis.roster.quorum));
-        let (mut unposted, mut bytes) = (Vec::new(), 0);
+        let mut unposted = Vec::from_iter(self.declares_renewal.then(|| declaration(basis.hash)));
+        let mut bytes = 0;
         let papers = self.lanes.iter_mut().flatten();
         for paper in papers.filter(|p| p.signers.len() < quorum && !p.signers.contains(&own)) {
             let mut alone = Signed::unsigned(paper.signed.body.clone());
@@ -273,13 +322,14 @@ const SIGNER_BYTES: usize = 32 + 64;
 async fn derive(
     operator: Operator,
     name: String,
+    observed: Option<Key>,
     basis: Arc<Basis>,
 ) -> Result<KeySequel, AdminError> {
     // A set aborts its task if the caller drops the batch.
     let mut task = JoinSet::new();
     task.spawn(async move {
         let name = KeyName::new(name).map_err(AdminError::invalid)?;
-        Box::pin(Admin::new(&operator).sequel_of(&name, &basis)).await
+        Box::pin(Admin::new(&operator).sequel_of(&name, observed.as_ref(), &basis)).await
     });
     task.join_next().await.expect("the set has a task").map_err(Error::internal)?
 }
@@ -288,9 +338,8 @@ async fn post(admin: Admin<'_>, basis: &Basis, papers: Vec<SignedPaper>) -> Resu
     if papers.is_empty() {
         return Ok(());
     }
-    // The proposer's clock may be ahead, and a posting must not outlast the longest life by this one.
-    let left = basis.expires_at().0.saturating_sub(admin.now().0);
-    let life = Duration::from_millis(left.clamp(1000, quorate_types::order::MAX_ORDER_LIFE));
+    // The declaration of a renewal must last as long as the announcement of its roster.
+    let life = Duration::from_millis(quorate_types::order::MAX_ORDER_LIFE);
     let notice = Notice::Sequel(sequel::Sequel { roster: basis.hash, papers });
     let signed = admin.operator.draft_posting(notice, life).await?;
     Box::pin(admin.operator.post(&signed)).await.map(drop)

@@ -35,6 +35,8 @@ pub(crate) enum Judged<'a> {
     Birth(&'a Key),
     /// The birth and the newest epoch.
     Key(&'a Key),
+    /// An entry of the seal itself.
+    Entry(Hash),
 }
 
 impl Judged<'_> {
@@ -50,6 +52,7 @@ impl Judged<'_> {
         match self {
             Self::Order(order) => belief.order(order),
             Self::Carried(order) => belief.is_sealed(&order.hash()),
+            Self::Entry(entry) => belief.is_sealed(&entry),
             Self::Birth(key) => belief.birth(key.verified()),
             Self::Key(key) => {
                 belief.birth(key.verified()) && belief.epoch(key.verified(), key.epoch())
@@ -58,14 +61,16 @@ impl Judged<'_> {
     }
 
     fn entries(self) -> Vec<Hash> {
-        let order = match self {
-            Self::Order(order) | Self::Carried(order) => order,
-            Self::Birth(key) | Self::Key(key) => key.verified().order(),
-        };
-        let mut entries = match self {
-            Self::Order(order) | Self::Carried(order) => vec![order.hash()],
-            Self::Birth(key) => belief::entries(key.verified().epoch()).to_vec(),
-            Self::Key(key) => [key.verified().epoch(), key.epoch()].map(belief::entries).concat(),
+        let (order, mut entries) = match self {
+            Self::Entry(entry) => return vec![entry],
+            Self::Order(order) | Self::Carried(order) => (order, vec![order.hash()]),
+            Self::Birth(key) => {
+                (key.verified().order(), belief::entries(key.verified().epoch()).to_vec())
+            }
+            Self::Key(key) => (
+                key.verified().order(),
+                [key.verified().epoch(), key.epoch()].map(belief::entries).concat(),
+            ),
         };
         entries.extend(order.warrant().map(|warrant| warrant.posting_hash()));
         entries

@@ -11,7 +11,7 @@ use crate::{
     network::transport::{BoxFuture, Transport},
     trust::belief::{Judged, Verdict},
 };
-use quorate_recovery::last_recovery;
+use quorate_recovery::{last_recovery, lost_name};
 use quorate_types::{KeyName, KeyVersion, VerifiedOrder};
 
 impl Client {
@@ -20,6 +20,12 @@ impl Client {
     #[must_use]
     pub fn has_recovered(&self) -> bool {
         last_recovery(&self.0.cluster(), u32::MAX) > 0
+    }
+
+    /// Returns whether the newest seal reserves a name for a key that a recovery could not save.
+    pub(crate) async fn is_lost_name(&self, name: &KeyName) -> Result<bool, Error> {
+        let entry = Judged::Entry(lost_name(name));
+        Ok(self.has_recovered() && Box::pin(self.0.believes_by_any(entry)).await?)
     }
 
     /// Returns whether the newest seal that the client knows proves a key version void, as it does

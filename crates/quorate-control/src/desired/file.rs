@@ -1,6 +1,7 @@
 //! The tables and settings of a cluster's file.
 
 use super::{Mistake, Source, Word};
+use quorate_types::KeyName;
 use serde::Deserialize;
 use std::{collections::BTreeMap, path::Path};
 use toml::Spanned;
@@ -150,15 +151,28 @@ pub(super) struct Backup {
 }
 
 impl File {
+    /// Iterates over the valid names of the file's keys.
+    pub fn key_names(&self) -> impl Iterator<Item = KeyName> {
+        self.keys.keys().filter_map(|word| word.get_ref().parse().ok())
+    }
+
     /// Parses a cluster's file, and checks the risks that it accepts.
     pub fn parse(path: &Path, text: String) -> Result<Source, Mistake> {
         let source = Source::<Self>::parse(path, text)?;
-        for (risk, reason) in &source.content.accept {
-            source.choose(risk, "risk", RISKS.iter().map(|risk| (*risk, ())))?;
+        source.check_risks(&source.content.accept)?;
+        Ok(source)
+    }
+}
+
+impl<T> Source<T> {
+    /// Checks the table `[accept]`.
+    pub fn check_risks(&self, accepted: &BTreeMap<Word, Word>) -> Result<(), Mistake> {
+        for (risk, reason) in accepted {
+            self.choose(risk, "risk", RISKS.iter().map(|risk| (*risk, ())))?;
             if reason.get_ref().trim().is_empty() {
-                return Err(source.mistake(reason.span(), "a risk is accepted with a reason"));
+                return Err(self.mistake(reason.span(), "a risk is accepted with a reason"));
             }
         }
-        Ok(source)
+        Ok(())
     }
 }

@@ -49,6 +49,10 @@ impl Resolver<'_> {
                 return Ok(());
             }
             Some(key) => self.compare_terms(&entry, &key.newest().terms).map(|()| None)?,
+            None if self.snapshot.lost.contains(&name) => {
+                self.desired.remarks.push(Remark::Lost(name));
+                return Ok(());
+            }
             None => Some(self.creation(&entry)?),
         };
         let defaults = &self.source.content.defaults;

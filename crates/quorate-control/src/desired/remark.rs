@@ -42,6 +42,11 @@ pub enum Remark {
         "{0} is deleted, or is to be: take it out of the file, or quorate key cancel-deletion {0}"
     )]
     Deleted(KeyName),
+    #[error(
+        "{0} was lost in a recovery, and is not created anew: recover it, take it out of the file, or \
+         quorate key create {0} --reuse-lost-name"
+    )]
+    Lost(KeyName),
     #[error("{0} is disabled: state disabled = true, or disabled = false to enable it")]
     Disabled(KeyName),
     #[error("a present or scheduled version of {key} is on {threshold} of {}: quorate share reshare {key}", .nodes.join(", "))]
@@ -73,6 +78,11 @@ pub enum Remark {
         "a change of {0} needs an order that still cools off: run quorate apply after the wait"
     )]
     Deferred(Subject),
+    #[error(
+        "the file changes grants that still cool off, so of its changes to grants only losses are \
+         planned: apply it again once they are done"
+    )]
+    OnlyLosses,
     #[error("the change of {0} is left out, so that it delays no restriction: {1}")]
     LeftOut(Subject, String),
 
@@ -134,6 +144,7 @@ impl Remark {
             | Self::VetoedPlan(_)
             | Self::Drained { .. } => RemarkKind::Undoes,
             Self::Deleted(_)
+            | Self::Lost(_)
             | Self::Disabled(_)
             | Self::Committee { .. }
             | Self::Absences { .. }
@@ -145,6 +156,7 @@ impl Remark {
             | Self::SeedLife { is_longer: true, .. }
             | Self::BackupWaiver(..)
             | Self::Deferred(_)
+            | Self::OnlyLosses
             | Self::LeftOut(..) => RemarkKind::ByHand,
             Self::Unobserved(..) | Self::Doubt(_) => RemarkKind::Unknown,
             Self::Unlisted(_)

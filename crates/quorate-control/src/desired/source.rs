@@ -15,8 +15,13 @@ pub type Word = Spanned<String>;
 
 /// A mistake in a file. Its text begins with file and line, as compilers write them.
 #[derive(Clone, Debug, Error)]
-#[error("{0}")]
-pub struct Mistake(String);
+#[error("{file}:{line}: {text}")]
+pub struct Mistake {
+    pub file: String,
+    /// The first line is 1.
+    pub line: usize,
+    text: String,
+}
 
 /// A TOML file with its text, by which a place becomes a line.
 pub struct Source<T = File> {
@@ -51,7 +56,8 @@ impl<T> Source<T> {
         let number = before.matches('\n').count();
         let line: String =
             self.text.lines().nth(number).unwrap_or_default().trim().chars().take(100).collect();
-        Mistake(format!("{}:{}: {what}\n    {line}", self.path.display(), number + 1))
+        let file = self.path.display().to_string();
+        Mistake { file, line: number + 1, text: format!("{what}\n    {line}") }
     }
 
     /// Parses a word.

@@ -49,7 +49,7 @@ pub(super) fn span(seconds: u64) -> String {
     }
 }
 
-pub(super) fn quoted(value: impl Display) -> String {
+pub fn quoted(value: impl Display) -> String {
     // JSON's strings are TOML's basic ones, which never span lines.
     serde_json::Value::from(value.to_string()).to_string().replace('\u{7f}', "\\u007f")
 }

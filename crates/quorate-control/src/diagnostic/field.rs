@@ -18,7 +18,7 @@ pub enum Field {
     Number(u64),
     /// A point in time.
     Time(Millis),
-    /// Free text of a user, which is always quoted.
+    /// Free text of a user, which is quoted if it could pass for the end of its brackets or line.
     Quoted(String),
     /// A description by one of our programs, such as the message of an error. Nothing decides on it.
     Detail(String),
@@ -73,6 +73,7 @@ impl fmt::Display for Field {
             Self::Details(details) => f.write_str(&list(details, one_line)),
             Self::Number(number) => write!(f, "{number}"),
             Self::Time(time) => write!(f, "{time}"),
+            Self::Quoted(text) if is_contained(text) => f.write_str(text),
             Self::Quoted(text) => write!(f, "{text:?}"),
             Self::Detail(detail) => f.write_str(&one_line(detail)),
         }
@@ -82,6 +83,16 @@ impl fmt::Display for Field {
 /// Returns whether neither a reader nor a shell can take a word for anything else.
 pub(super) fn is_plain(word: &str) -> bool {
     !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=@+,".contains(c))
+}
+
+/// Returns whether a text stays on its line, and closes just the brackets that it opens.
+fn is_contained(text: &str) -> bool {
+    let depth = text.chars().try_fold(0_usize, |depth, c| match c {
+        '(' => Some(depth + 1),
+        ')' => depth.checked_sub(1),
+        _ => Some(depth),
+    });
+    depth == Some(0) && one_line(text) == text
 }
 
 macro_rules! conversions {

@@ -7,7 +7,12 @@ use super::{
 
 pub(super) fn render(template: &str, fields: &Fields) -> String {
     let prose = |part: &str| {
-        alternate(part, ['{', '}'], str::to_owned, |reference| insert(reference, fields))
+        alternate(
+            part,
+            ['{', '}'],
+            |text| text.replace("''", "`"),
+            |reference| insert(reference, fields),
+        )
     };
     let command = |words: &str| Command::from_template(words, fields).to_string();
     alternate(&select(template, fields), ['`', '`'], prose, command)
@@ -46,6 +51,10 @@ pub(super) fn insert(reference: &str, fields: &Fields) -> String {
     match (reference.chars().next(), field.count()) {
         (Some('#'), count) => count.to_string(),
         (Some('*'), _) => format!("{field:#}"),
+        (Some('+'), count) if count > MAX_IN_TEXT as u64 => {
+            let more = count - MAX_IN_TEXT as u64;
+            format!("{} and {more} more", field.to_string().trim_end_matches(", …"))
+        }
         (Some('@'), 1) => format!("key {field}"),
         (Some('@'), count) if count <= MAX_IN_TEXT as u64 => format!("keys {field}"),
         (Some('@'), count) => format!("{count} keys ({field})"),
@@ -54,5 +63,5 @@ pub(super) fn insert(reference: &str, fields: &Fields) -> String {
 }
 
 fn field_name(reference: &str) -> &str {
-    reference.trim_start_matches(['#', '*', '@']).split('/').next().unwrap_or_default()
+    reference.trim_start_matches(['#', '*', '+', '@']).split('/').next().unwrap_or_default()
 }

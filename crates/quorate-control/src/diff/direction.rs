@@ -114,7 +114,7 @@ fn usability(key: &KeyName, fact: Option<&Fact>) -> Action {
 }
 
 /// Returns whether each use that meets one rule meets the other.
-pub(super) fn implies(rule: &Rule, other: &Rule) -> bool {
+pub(crate) fn implies(rule: &Rule, other: &Rule) -> bool {
     rule.needed >= other.needed && rule.approvers.iter().all(|own| other.approvers.contains(own))
 }
 

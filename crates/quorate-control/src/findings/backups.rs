@@ -25,7 +25,7 @@ pub(super) fn problems(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnosti
             if pause.is_none() {
                 found.extend(about(&codes::BACKUP_ORDER_UNENFORCED, &health.disobeying));
             }
-            if running(snapshot).is_some() {
+            if running(snapshot).is_some() && snapshot.health.backup_store.is_ok() {
                 found.extend(store(health.store.as_ref()));
                 let uncovered = health.store.iter().map(|store| store.uncovered).find(|n| *n > 0);
                 let partial = Diagnostic::new(&codes::BACKUP_PARTIAL);

@@ -1,7 +1,7 @@
 //! The rules about generations of custodians, and their checks.
 
-use super::{MONTH, YEAR, about_nodes, codes, some_names};
-use crate::diagnostic::{Code, Diagnostic, Severity};
+use super::{MONTH, YEAR, codes, some_names};
+use crate::diagnostic::{Code, Diagnostic, Field, Severity};
 use quorate_recovery::{Finding as Stated, GenerationAccount, Papers, Pause, VerifiedDecree};
 use quorate_types::{Cluster, Millis};
 use std::collections::BTreeSet;
@@ -73,8 +73,10 @@ fn failed_checks(account: &GenerationAccount, cluster: &Cluster) -> Vec<Diagnost
         let stated = account.checks.get(card.author()).map(|note| &note.body().finding);
         let Some(Stated::Checked { bad, faulty, .. }) = stated else { continue };
         let failed = about(&codes::CUSTODIAN_CHECK_FAILED, account).with("count", *bad);
-        let dealer = |key| cluster.entry_of(key).map_or(key.to_string(), |n| n.name.to_string());
-        let dealers = about_nodes(&codes::DEALER_FAULTY, faulty.iter().map(dealer));
+        let dealer = |key| cluster.entry_of(key).map_or("an unknown node", |n| n.name.as_str());
+        let dealers = Field::Details(faulty.iter().map(dealer).map(Into::into).collect());
+        let dealers = (!faulty.is_empty())
+            .then(|| Diagnostic::new(&codes::DEALER_FAULTY).with("nodes", dealers));
         let own = (*bad > 0).then_some(failed).into_iter().chain(dealers);
         found.extend(own.map(|finding| finding.with("name", &card.body().name)));
     }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     diagnostic::{Diagnostic, Field, Severity},
-    snapshot::{Snapshot, Unknown},
+    snapshot::{Part, Snapshot, Unknown},
 };
 use quorate_types::NodeIndex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,14 +84,21 @@ pub fn examine(
 /// unsupported have one cause, and so share a diagnostic.
 pub fn unknown(snapshot: &Snapshot, is_selected: impl Fn(&Unknown) -> bool) -> Vec<Diagnostic> {
     let health = snapshot.health.unknown().map(|(id, what, why)| (id.into(), what.into(), why));
-    let ordered = snapshot.unknown();
-    let ordered = ordered.map(|(id, why)| (format!("{id:?}").to_lowercase(), id.to_string(), why));
+    let ordered = snapshot.unknown().flat_map(|(part, why)| match part {
+        Part::Rules => vec![
+            ("refresh".into(), "the refresh rule".into(), why),
+            ("rules".into(), "the cooling-off".into(), why),
+        ],
+        Part::Backup => vec![("backup".into(), "the backup".into(), why)],
+        _ => vec![(format!("{part:?}").to_lowercase(), part.to_string(), why)],
+    });
     let mut parts: Vec<_> = health.chain(ordered).filter(|(.., why)| is_selected(why)).collect();
     let mut found = Vec::new();
     while let Some(&(.., reason)) = parts.first() {
         let code = match reason {
             Unknown::Denied => &codes::UNCHECKED_DENIED,
             Unknown::Unsupported => &codes::UNCHECKED_UNSUPPORTED,
+            Unknown::Direct => &codes::UNCHECKED_DIRECT,
             _ => &codes::UNCHECKED,
         };
         let end = if *code == codes::UNCHECKED { 1 } else { parts.len() };

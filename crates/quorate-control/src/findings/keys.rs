@@ -9,7 +9,7 @@ use crate::{
         health::{KeyHealth, Node, Shares},
     },
 };
-use quorate_types::{Cluster, Disabled, Grantee, KeyName, Member, Millis, SetAccess};
+use quorate_types::{Cluster, Disabled, Grantee, KeyName, Member, Millis, Ownership, SetAccess};
 use std::collections::BTreeMap;
 
 /// Joins the nodes' reports on keys with the signed orders. If nodes were not asked, as in a
@@ -166,6 +166,16 @@ pub(super) fn without_canaries(snapshot: &Snapshot, keys: &[KeyHealth]) -> Optio
             && key.versions.iter().any(is_short)
     });
     about_keys(&codes::KEY_LACKS_CANARIES, locked.map(|key| &key.name))
+}
+
+/// Finds the keys that one holder could use alone, although their orders have no waiver.
+pub(super) fn concentrated(snapshot: &Snapshot) -> Option<Diagnostic> {
+    let is_held = |Version { terms, exists, .. }: &Version| {
+        let owners = Ownership::from_roster(&snapshot.roster, &terms.committee);
+        *exists && !terms.danger_concentrated && owners.concentrated().next().is_some()
+    };
+    let held = snapshot.keys.iter().flatten().filter(|(_, key)| key.versions.values().any(is_held));
+    about_keys(&codes::KEY_CONCENTRATED, held.map(|(name, _)| name))
 }
 
 /// Names the shares that each serving node lacks, with the repair that supplies them.

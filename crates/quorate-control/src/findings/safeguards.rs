@@ -71,7 +71,7 @@ impl Check<'_> {
         self.found.extend(backups::content(snapshot, keys));
         let generation = backups::running(snapshot).and_then(|b| b.order.generation.as_ref());
         let (Some(generation), Ok(health)) = (generation, &snapshot.health.backups) else { return };
-        if self.has_all_keys() && self.is_sound(&["backup", "backups"]) {
+        if self.has_all_keys() && health.store.is_some() && self.is_sound(&["backup", "backups"]) {
             let threshold = generation.threshold().as_usize();
             let custodians = generation.custodians().len();
             self.present.push(Safeguard::Backup { threshold, custodians });

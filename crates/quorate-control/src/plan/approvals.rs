@@ -11,7 +11,7 @@ use crate::{
     snapshot::{RuleName, Snapshot},
 };
 use quorate_board::{Notice, approvals::Rule};
-use quorate_types::{Hash, KeyName, SetAccess};
+use quorate_types::{Grantee, Hash, KeyName, SetAccess, SetGroup};
 
 impl Planner<'_> {
     pub(super) fn approvals_in_force(&self, key: &KeyName) -> Vec<Rule> {
@@ -117,4 +117,17 @@ fn implies(strict: &Rule, lax: &Rule) -> bool {
     strict.has_subject_of(lax)
         && strict.needed >= lax.needed
         && strict.approvers.iter().all(|own| lax.approvers.iter().any(|other| other.key == own.key))
+}
+
+/// Leaves the clients that a plan revokes in a group whose members need approvals. If a revocation
+/// failed, its client would otherwise be rid of those.
+pub(super) fn keep_supervised(group: &mut SetGroup, snapshot: &Snapshot, desired: &Desired) {
+    let grantee = Some(Grantee::Group(group.name.clone()));
+    if snapshot.approvals.iter().flatten().any(|rule| rule.value.grantee == grantee) {
+        let members = snapshot.group(&group.name).into_iter().flat_map(|old| &old.members);
+        let leaving = members
+            .filter(|m| desired.revoked.contains(&m.client) && !snapshot.is_revoked(&m.client));
+        group.members.extend(leaving.cloned());
+        group.members.sort_by_key(|member| member.client);
+    }
 }

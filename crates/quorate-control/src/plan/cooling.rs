@@ -3,17 +3,25 @@
 //! A plan starts from what is in effect, so no waiting order can hold up a restriction. What waits and
 //! serves the file is not ordered again, since that would restart its wait.
 
-use super::{Need, Plan, Planner, Progress, dependencies::action, hindrance, needs, steps};
+use super::{
+    Need, Plan, Planner, Progress, dependencies::action, hindrance, needs, overtaking::staying,
+    steps,
+};
 use crate::{
     decision::Decision,
     desired::{Desired, Remark, Subject},
     snapshot::Snapshot,
 };
-use quorate_types::{Action, CreateKey, Revised, authority::meet::effect};
+use quorate_types::{Action, CreateKey, Hash, Revised, authority::meet::effect};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Plan {
-    pub(super) fn withhold_what_waits(&mut self, snapshot: &Snapshot, desired: &Desired) {
+    pub(super) fn withhold_what_waits(
+        &mut self,
+        snapshot: &Snapshot,
+        desired: &Desired,
+        overtaken: &[Hash],
+    ) {
         let waiting = snapshot.cooling().filter_map(|d| Some((Subject::from_decision(d)?, d)));
         let waiting: Vec<_> = waiting.filter(|(subject, _)| desired.states(subject)).collect();
         if waiting.is_empty() {
@@ -24,7 +32,16 @@ impl Plan {
         let unsettled = Planner::run(&later, desired).intents.into_iter();
         let unsettled: BTreeSet<_> = unsettled.map(|(_, subject, _)| subject).collect();
         let mut withheld = BTreeMap::new();
+        if !overtaken.is_empty() {
+            let postponed =
+                (0..self.items.len()).filter(|at| self.items[*at].is_postponed(snapshot));
+            withheld.extend(postponed.map(|at| (at, Progress::Deferred)));
+            self.remarks.extend((!withheld.is_empty()).then_some(Remark::OnlyLosses));
+        }
         for (subject, decision) in waiting {
+            if overtaken.contains(&decision.stamp.order) {
+                continue;
+            }
             let mut own = self
                 .items
                 .iter()
@@ -34,7 +51,14 @@ impl Plan {
             let next = own.peek().map(|(_, item)| &item.decision);
             // A value passes through its items one by one. Other subjects are settled as a whole.
             let count = if matches!(subject, Subject::Value(_)) { 1 } else { usize::MAX };
-            match compare(snapshot, decision, next, &subject, !unsettled.contains(&subject)) {
+            match compare(
+                snapshot,
+                desired,
+                decision,
+                next,
+                &subject,
+                !unsettled.contains(&subject),
+            ) {
                 Some(progress) => withheld.extend(own.take(count).map(|(at, _)| (at, progress))),
                 None => self.unwanted.push((decision.stamp.order, subject)),
             }
@@ -46,6 +70,9 @@ impl Plan {
             item.withheld = withheld.get(&at).copied().or_else(|| hindrance(&needs, &progress));
             progress.push(item.withheld.unwrap_or(Progress::InEffect));
         }
+        if self.remarks.contains(&Remark::OnlyLosses) {
+            return;
+        }
         let deferred = self.items.iter().filter(|item| item.withheld == Some(Progress::Deferred));
         let deferred: BTreeSet<_> = deferred.map(|item| item.subject.clone()).collect();
         self.remarks.extend(deferred.into_iter().map(Remark::Deferred));
@@ -56,6 +83,7 @@ impl Plan {
 /// contradicts the file. `is_settled` says that the subject needs no decision once all waits are over.
 fn compare(
     snapshot: &Snapshot,
+    desired: &Desired,
     waiting: &Decision,
     next: Option<&Decision>,
     subject: &Subject,
@@ -64,7 +92,7 @@ fn compare(
     match (subject, action(waiting), next.and_then(action)) {
         (Subject::Value(revised @ (Revised::Access(_) | Revised::Group(_))), Some(value), next) => {
             let next = next.or_else(|| Some(&snapshot.settings.get(revised)?.served))?;
-            match effect(&snapshot.without_revoked(value), next) {
+            match effect(&staying(snapshot, desired, value), &staying(snapshot, desired, next)) {
                 change if change.withdraws => None,
                 change if change.gives => Some(Progress::Deferred),
                 _ => Some(Progress::Waiting),
@@ -79,18 +107,5 @@ fn compare(
             (terms(value) == terms(next)).then_some(Progress::Waiting)
         }
         _ => is_settled.then_some(Progress::Waiting),
-    }
-}
-
-impl Snapshot {
-    /// Returns a key's grants or a group without the revoked clients, to whom they give nothing.
-    fn without_revoked(&self, value: &Action) -> Action {
-        let mut value = value.clone();
-        match &mut value {
-            Action::SetAccess(access) => access.grants.retain(|g| !self.is_void(&g.to)),
-            Action::SetGroup(group) => group.members.retain(|m| !self.is_revoked(&m.client)),
-            _ => {}
-        }
-        value
     }
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 use quorate_board::{Notice, cooling::Stage};
 use quorate_types::{
-    Action, CreateKey, Grantee, Hash, KeyGrant, SetAccess, authority::meet::effect,
+    Action, CreateKey, Grantee, Hash, KeyGrant, KeyName, SetAccess, authority::meet::effect,
 };
 use std::collections::BTreeSet;
 
@@ -187,17 +187,22 @@ fn after<'a>(snapshot: &Snapshot, decisions: impl Iterator<Item = &'a Decision>)
 
 /// Returns whether each grant gives its grantee only what one of two states gives it.
 fn is_between(access: &SetAccess, states: [&Snapshot; 2]) -> bool {
-    let is_given = |grant: &KeyGrant, state: &Snapshot| {
-        let Some(given) = state.access(&access.name) else { return false };
-        let through_groups = given.grants.iter().filter(|way| match (&way.to, &grant.to) {
-            (Grantee::Group(name), Grantee::Client { client, .. }) => {
-                state.group(name).is_some_and(|group| group.contains(client))
-            }
-            _ => false,
-        });
-        through_groups.chain(find(given, &grant.to)).any(|way| covers(&access.name, way, grant))
-    };
-    access.grants.iter().all(|grant| states.iter().any(|state| is_given(grant, state)))
+    access
+        .grants
+        .iter()
+        .all(|grant| states.iter().any(|state| is_given(state, &access.name, grant)))
+}
+
+/// Returns whether a grantee has all that a grant allows, by its own grant or by a group's.
+pub(super) fn is_given(state: &Snapshot, key: &KeyName, grant: &KeyGrant) -> bool {
+    let Some(given) = state.access(key) else { return false };
+    let through_groups = given.grants.iter().filter(|way| match (&way.to, &grant.to) {
+        (Grantee::Group(name), Grantee::Client { client, .. }) => {
+            state.group(name).is_some_and(|group| group.contains(client))
+        }
+        _ => false,
+    });
+    through_groups.chain(find(given, &grant.to)).any(|way| covers(key, way, grant))
 }
 
 fn is_vetoed(snapshot: &Snapshot, plan: &Proposal) -> bool {

@@ -6,23 +6,25 @@
 use super::{
     Item, Phase, Plan,
     dependencies::{action, notice},
+    matching::is_given,
 };
 use crate::{
     decision::{Content, Decision, Stamp},
-    desired::{Remark, Subject},
+    desired::{Desired, Remark, Subject},
+    diff::implies,
     snapshot::{RuleName, Setting, Snapshot},
 };
-use quorate_board::{Notice, cooling::Stage};
+use quorate_board::{Notice, approvals::Rule, cooling::Stage};
 use quorate_recovery::Coverage;
 use quorate_types::{
-    Action, NodeIndex,
+    Action, Grantee, NodeIndex,
     authority::meet::{effect, meet},
     mandate::Mandate,
 };
 use std::collections::BTreeSet;
 
 impl Plan {
-    pub(super) fn note_undoing(&mut self, snapshot: &Snapshot) {
+    pub(super) fn note_undoing(&mut self, snapshot: &Snapshot, desired: &Desired) {
         let (drained, mut found) = (drained_nodes(snapshot), Vec::new());
         for item in self.proposed() {
             let subject = || item.subject.clone();
@@ -35,7 +37,8 @@ impl Plan {
                 restored(snapshot, item).map(|by| Remark::Restores { subject: subject(), by }),
             );
             found.extend(
-                relaxed(snapshot, item).map(|by| Remark::Relaxes { subject: subject(), by }),
+                relaxed(snapshot, desired, item)
+                    .map(|by| Remark::Relaxes { subject: subject(), by }),
             );
             found.extend(
                 vetoed(snapshot, item)
@@ -54,10 +57,15 @@ impl Plan {
 fn restored(snapshot: &Snapshot, item: &Item) -> Option<Stamp> {
     match (&item.subject, item.phase) {
         (Subject::Value(revised), _) => {
-            let (setting, next) = (snapshot.settings.get(revised)?, action(&item.decision)?);
+            let (setting, mut next) =
+                (snapshot.settings.get(revised)?, action(&item.decision)?.clone());
+            // A bridge only repeats what its client has through a group.
+            if let Action::SetAccess(access) = &mut next {
+                access.grants.retain(|grant| !is_given(snapshot, &access.name, grant));
+            }
             let values = setting.history.iter().map(|link| &link.order.action);
             let values: Vec<_> = [&setting.initial].into_iter().chain(values).collect();
-            let last = values.iter().rposition(|earlier| both_give(setting, earlier, next))?;
+            let last = values.iter().rposition(|earlier| both_give(setting, earlier, &next))?;
             // Without a later order, one that waits or was vetoed has taken it away.
             setting.history.get(last).or(setting.orders.narrowing.last()).map(Stamp::from)
         }
@@ -72,7 +80,7 @@ fn restored(snapshot: &Snapshot, item: &Item) -> Option<Stamp> {
 }
 
 /// Returns the order that set a rule which an item weakens.
-fn relaxed(snapshot: &Snapshot, item: &Item) -> Option<Stamp> {
+fn relaxed(snapshot: &Snapshot, desired: &Desired, item: &Item) -> Option<Stamp> {
     if let Content::Backup(next) = &item.decision.value {
         let backup = snapshot.backup.as_ref().ok()?.as_ref()?;
         let is_wider =
@@ -92,11 +100,38 @@ fn relaxed(snapshot: &Snapshot, item: &Item) -> Option<Stamp> {
         Notice::Readers(rule) => rule.0.iter().any(|reader| !rules.readers.contains(reader)),
         // The end of a plan's own guard relaxes nothing.
         Notice::ApprovalRule(rule) if item.phase == Phase::Relax => {
-            snapshot.approvals.iter().flatten().any(|old| rule.replaces.contains(&old.stamp.order))
+            snapshot.approvals.iter().flatten().any(|old| {
+                rule.replaces.contains(&old.stamp.order) && !is_kept(snapshot, desired, &old.value)
+            })
         }
-        _ => item.phase == Phase::ChangeMandate,
+        Notice::Mandate(new) if item.phase == Phase::ChangeMandate => {
+            !snapshot.held_mandates().any(|old| {
+                old.prefix == new.prefix
+                    && is_renamed(snapshot, desired, &old.holder, &new.holder)
+                    && Mandate { holder: old.holder.clone(), ..new.clone() }.is_within(old)
+            })
+        }
+        _ => false,
     };
     snapshot.decided.get(&RuleName::from_notice(notice)?).copied().filter(|_| is_weaker)
+}
+
+/// Returns whether the file demands a group's approvals under the group's new name.
+fn is_kept(snapshot: &Snapshot, desired: &Desired, old: &Rule) -> bool {
+    desired.keys.get(&old.key).into_iter().flat_map(|key| &key.approvals).any(|new| {
+        let grantees = old.grantee.as_ref().zip(new.grantee.as_ref());
+        implies(new, old)
+            && grantees.is_some_and(|(from, to)| is_renamed(snapshot, desired, from, to))
+    })
+}
+
+/// Returns whether a group of the file has exactly those whom another group has today.
+fn is_renamed(snapshot: &Snapshot, desired: &Desired, old: &Grantee, new: &Grantee) -> bool {
+    let (Grantee::Group(old), Grantee::Group(new)) = (old, new) else { return false };
+    snapshot.group(old).zip(desired.groups.get(new)).is_some_and(|(old, new)| {
+        let members = old.members.iter().map(|m| m.client).filter(|m| !snapshot.is_revoked(m));
+        members.eq(new.members.iter().map(|m| m.client)) && old.issuers == new.issuers
+    })
 }
 
 /// Returns a vetoed order that an item repeats, wholly or in part.

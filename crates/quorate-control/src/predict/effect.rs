@@ -150,7 +150,7 @@ impl Snapshot {
             }
             (Notice::Freeze(freeze), _, Ok(freezes)) => {
                 let (order, target) = (Some(stamp.order), freeze.target.clone());
-                freezes.push(Freeze { order, target, by: Vec::new(), until: None });
+                freezes.push(Freeze { order, node: None, target, by: Vec::new(), until: None });
             }
             (Notice::Thaw(thaw), _, Ok(freezes)) => {
                 freezes.retain(|freeze| freeze.order.is_none_or(|own| !thaw.lifts.contains(&own)));

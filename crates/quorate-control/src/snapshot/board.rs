@@ -9,7 +9,9 @@ use quorate_board::{
 };
 use quorate_crypto::PublicKey;
 use quorate_recovery::{BackupOrder, Pause};
-use quorate_types::{GroupMember, Hash, KeyName, Millis, mandate::Mandate, owner::OwnNodes};
+use quorate_types::{
+    GroupMember, Hash, KeyName, Millis, NodeIndex, mandate::Mandate, owner::OwnNodes,
+};
 
 /// The rules about the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -86,6 +88,8 @@ pub enum MandateState {
 pub struct Freeze {
     /// The operators' order; `None` for the freeze of a node's administrator.
     pub order: Option<Hash>,
+    /// The node whose own freeze it is.
+    pub node: Option<NodeIndex>,
     pub target: Target,
     /// The names of those who uphold it.
     pub by: Vec<String>,

@@ -64,6 +64,8 @@ health! {
     unrefreshable: Vec<KeyName> = "the refreshes",
     misplaced: Vec<Misplaced> = "for keys that a reshare has missed",
     backups: BackupHealth = "the backup",
+    /// Unknown if backups run, and the observer may not or does not ask a coordinator about them.
+    backup_store: () = "the content of the backup",
     setups: BTreeMap<NodeIndex, Setup> = "the nodes' homes",
     earlier_clients: EarlierClients = "for clients of earlier releases",
 }

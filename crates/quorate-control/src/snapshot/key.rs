@@ -27,6 +27,8 @@ pub struct Version {
     /// ceremony is unfinished.
     pub terms: CreateKey,
     pub created: Stamp,
+    /// The first epoch number of its newest order in the key's chain; 0 if it has only a schedule's.
+    pub number: u64,
     /// The newest reshare that has changed its nodes or its threshold, such as a drain.
     pub moved: Option<Stamp>,
     /// Its own schedule of refreshes.
@@ -81,7 +83,7 @@ impl Key {
                 (terms.committee, terms.q) = (to.committee.clone(), to.q);
                 terms.danger_concentrated = to.danger_concentrated;
                 terms.acknowledge_fragile = to.acknowledge_fragile;
-                version.refresh = to.repeat;
+                (version.refresh, version.number) = (to.repeat, to.first_number);
             }
             Action::ResolveFork(_) => self.fork = None,
             _ => self
@@ -94,7 +96,9 @@ impl Key {
 impl Version {
     pub(crate) fn new(terms: CreateKey, order: &Order, created: Stamp) -> Self {
         let refresh = schedule::refresh(order, terms.version);
-        Self { terms, created, moved: None, refresh, exists: true }
+        let number =
+            if matches!(order.action, Action::RotateKey(_)) { 0 } else { terms.first_number };
+        Self { terms, created, number, moved: None, refresh, exists: true }
     }
 
     /// Returns the grants with which it was created.

@@ -21,6 +21,8 @@ pub enum Unknown {
     Withheld,
     #[error("the nodes or the coordinator run an earlier release")]
     Unsupported,
+    #[error("only a coordinator of the roster knows it, and none was asked")]
+    Direct,
     #[error("{0} keys were examined; for all, run quorate share status")]
     CutOff(usize),
     /// The call failed or took too long. The text is only for people.

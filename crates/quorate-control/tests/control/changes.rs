@@ -26,7 +26,7 @@ fn different_changes_never_render_alike() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "tool: 100,000 cases, which `.ci/long control` runs optimised"]
 fn properties_of_changes_hold_at_length() {
     cases(100_000, shows_what_happens);
     renders_apart(100_000);

@@ -21,7 +21,7 @@ fn access_that_a_quorum_serves_is_never_overlooked() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "tool: 100,000 cases, which `.ci/long control` runs optimised"]
 fn properties_of_evidence_hold_at_length() {
     cases(100_000, overlooks_nothing);
 }
@@ -95,6 +95,7 @@ fn reports(held: &[(Decision, Vec<u16>)], answering: &[u16]) -> Reports {
         answered: nodes(answering),
         orders: orders.map(|(decision, by)| (decision.stamp.order, nodes(by))).collect(),
         versions: [(world::key_name(0), [(KeyVersion::FIRST, nodes(answering))].into())].into(),
+        ..Inventory::default()
     };
     Reports {
         orders: Some(Ok(listed.collect())),

@@ -29,7 +29,7 @@ fn each_ordered_remedy_removes_its_finding() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "tool: 100,000 cases, which `.ci/long control` runs optimised"]
 fn properties_hold_for_many_clusters() {
     safe_matches_the_oracle(100_000);
     cases(100_000, unknown_is_not_safe);
@@ -82,7 +82,7 @@ fn unknown_is_not_safe(rng: &mut Rng) {
         _ => forget_one!(
             nodes coordinator_roster silent_coordinators canaries keys further_keys forks standings
             oldest_share renewals logs cooling freezes inbox dropped unenforced schedule_gaps
-            schedule_ends unrefreshable misplaced backups setups earlier_clients
+            schedule_ends unrefreshable misplaced backups backup_store setups earlier_clients
         ),
     }
     let result = doctor(&snapshot);

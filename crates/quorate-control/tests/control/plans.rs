@@ -31,7 +31,7 @@ fn properties_hold_for_thousands_of_files() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "tool: 100,000 cases, which `.ci/long control` runs optimised"]
 fn properties_hold_for_100_000_files() {
     cases(100_000, properties);
 }

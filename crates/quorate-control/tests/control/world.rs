@@ -30,10 +30,11 @@ pub(crate) const VALUES: [&str; 2] = ["a", "b"];
 /// Checks a property for the seeds below `count`, or for `QUORATE_CONTROL_SEED` alone.
 pub(crate) fn cases(count: u64, mut property: impl FnMut(&mut Rng)) {
     let only = std::env::var("QUORATE_CONTROL_SEED").ok().map(|seed| seed.parse().unwrap());
-    for seed in only.map_or(0..count, |seed: u64| seed..seed + 1) {
-        let result = catch_unwind(AssertUnwindSafe(|| property(&mut Rng(seed))));
-        assert!(result.is_ok(), "the property fails with QUORATE_CONTROL_SEED={seed}");
-    }
+    let seeds = only.map_or(0..count, |seed: u64| seed..seed + 1);
+    let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| property(&mut Rng(*seed)))).is_err();
+    // A long run goes on after its first failures, so that it need not be repeated for each.
+    let failed = Vec::from_iter(seeds.filter(fails).take(1 + count as usize / 5000));
+    assert!(failed.is_empty(), "the property fails with QUORATE_CONTROL_SEED in {failed:?}");
 }
 
 /// SplitMix64, so that a seed means the same under every version of the dependencies.

@@ -169,6 +169,8 @@ impl Orders for OrdersService {
         self.0.nodes.learn_rosters(deadline).await;
         if let Ok(Some(next)) = self.0.cluster().extended(&parsed) {
             crate::cooling::check_roster(&self.0.catch_up, &next.roster_hash()).await?;
+            Box::pin(crate::cooling::check_renewal(&self.0.catch_up, &self.0.custody, &next))
+                .await?;
         }
         let version = self.0.nodes.adopt(&parsed).map_err(invalid_rosters)?;
         let nodes = Arc::clone(&self.0.nodes);

@@ -27,7 +27,7 @@ pub(crate) async fn watch_canaries(custody: Arc<CustodyWatch>) {
 }
 
 impl CustodyWatch {
-    async fn exchange_canaries(&self, deliver: Vec<Vec<u8>>) -> Canaries {
+    pub(crate) async fn exchange_canaries(&self, deliver: Vec<Vec<u8>>) -> Canaries {
         // A fresh nonce keeps an old report from passing as a current one.
         let nonce: [u8; 32] = rand::random();
         let request = CanariesRequest { nonce: nonce.to_vec(), deliver };

@@ -94,7 +94,8 @@ fn detail(
     match split {
         // Add the alarm only if the node does not report it already.
         Some(split) if !reported.contains(split.as_str()) => {
-            let alarm = format!("ALARM: {}: quorate cluster replace {node}", split.as_str());
+            let alarm =
+                format!("ALARM: {}: quorate cluster replace {node} --invite", split.as_str());
             if reported.is_empty() { alarm } else { format!("{alarm}; it says: {reported}") }
         }
         _ => reported,

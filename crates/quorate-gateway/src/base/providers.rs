@@ -3,7 +3,7 @@
 use super::{Door, Failure, FailureKind, StartError};
 use crate::timing::{FILE_CHECK, now};
 use futures_util::future::join_all;
-use quorate_issuer::{Refusal, Verifier, Web};
+use quorate_issuer::{KeyCache, Refusal, Verifier, Web};
 use serde::Deserialize;
 use serde_json::Value;
 use std::{
@@ -41,6 +41,7 @@ impl Providers {
         door: &Door,
         dir: &Path,
         settings: impl IntoIterator<Item = ProviderSettings>,
+        cache: &KeyCache,
     ) -> Result<Self, StartError> {
         let mut list: Vec<Provider> = Vec::new();
         for entry in settings {
@@ -49,7 +50,7 @@ impl Providers {
             if list.iter().any(|other| other.verifier.issuer() == issuer) {
                 return Err(refuse("it stands twice; give all its audiences in one place"));
             }
-            list.push(Provider::new(entry, dir).map_err(|error| refuse(&error))?);
+            list.push(Provider::new(entry, dir, cache).map_err(|error| refuse(&error))?);
         }
         let providers = Self(list.into());
         door.spawn(refresh(Arc::downgrade(&providers.0)));
@@ -88,7 +89,7 @@ impl Providers {
 }
 
 impl Provider {
-    fn new(settings: ProviderSettings, dir: &Path) -> Result<Self, String> {
+    fn new(settings: ProviderSettings, dir: &Path, cache: &KeyCache) -> Result<Self, String> {
         let ProviderSettings { issuer, audiences, keys_file, keys_url, ca_file } = settings;
         if issuer.is_empty() || issuer.trim() != issuer {
             return Err("the issuer is empty, or begins or ends with white space".into());
@@ -98,7 +99,8 @@ impl Provider {
             return Err("give the audience for which it issues tokens".into());
         }
         let keys_file = keys_file.map(|path| dir.join(path));
-        let verifier = Verifier::new(issuer, keys_file, keys_url, Web::new(dir, ca_file, None))?;
+        let web = Web::new(dir, ca_file, None);
+        let verifier = Verifier::new(issuer, keys_file, keys_url, web)?.with_cache(cache);
         Ok(Self { verifier, audiences })
     }
 }

@@ -1,9 +1,11 @@
 //! A door's store: its settings, its opening, and its part in the gateway's readiness.
 
 use super::{Door, Failure, FailureKind, StartError};
-use crate::timing::STORE_CHECK;
+use crate::timing::{STORE_CHECK, STORE_SILENCE};
 use quorate_client::Claims;
 use quorate_records::{Error, HEAD, Location, Missing, Store, StoreKey};
+use std::pin::pin;
+use tokio::time::timeout;
 
 // The settings beside `--store`. (clap would show a doc comment here as the door's help.)
 #[derive(Debug, Default, clap::Args, serde::Deserialize)]
@@ -40,6 +42,9 @@ impl StoreSettings {
             }
             _ => Missing::Refuse,
         };
+        if location.path().is_some() && self.store_key.is_some() {
+            tracing::warn!("--store-key has no effect on a folder");
+        }
         door.store(location, missing, self.store_key.as_deref().or(default_key))
     }
 
@@ -56,6 +61,9 @@ impl Door {
         missing: Missing,
         key: Option<&str>,
     ) -> Result<Store, StartError> {
+        for warning in location.warnings() {
+            tracing::warn!(door = self.name(), "{warning}");
+        }
         let claims = Claims::from_pairs([("gateway", self.name())]).expect("is within the limits");
         let key = key.map(|name| StoreKey::new(self.backend().client().with_claims(claims), name));
         Store::new(location, missing, Some(&self.state_path("")), key).map_err(StartError::config)
@@ -85,7 +93,20 @@ impl Door {
         }
         self.spawn(async move {
             loop {
-                door.note_store(&place, &check().await);
+                let mut checking = pin!(check());
+                let result = loop {
+                    if let Ok(result) = timeout(STORE_SILENCE, &mut checking).await {
+                        break result;
+                    }
+                    // The search for another server goes on, and may take long.
+                    if !door.has_store_fault() {
+                        door.note_store(
+                            &place,
+                            &Err(Error::Away(format!("{place} has not answered"))),
+                        );
+                    }
+                };
+                door.note_store(&place, &result);
                 store.mark();
                 tokio::time::sleep(STORE_CHECK).await;
             }

@@ -1,6 +1,6 @@
 //! The file that states the served keys, and who may decrypt with each.
 
-use super::user::User;
+use super::user::{NameClaim, User};
 use crate::base::{Failure, FailureKind, StartError};
 use quorate_client::{KeyName, KeyVersion, file};
 use serde::Deserialize;
@@ -28,6 +28,8 @@ struct Rule {
     issuer: Option<String>,
     #[serde(default)]
     users: Vec<String>,
+    /// The claim that `users` lists. Without it, each of the three counts.
+    user_claim: Option<NameClaim>,
     #[serde(default)]
     roles: Vec<String>,
     #[serde(default)]
@@ -103,6 +105,13 @@ impl ServedKey {
             }
         }
         allow.iter().try_for_each(|rule| rule.check(issuers))?;
+        if allow.iter().any(|rule| !rule.users.is_empty() && rule.user_claim.is_none()) {
+            tracing::warn!(
+                key = name,
+                "a rule's `users` also match a token's `email`, which Entra does not verify: \
+                 give the rule user_claim = \"upn\" or \"oid\""
+            );
+        }
         Ok(Self {
             key: key.map_err(|error| error.to_string())?,
             cache_days: cache_days.unwrap_or(CACHE_DAYS),
@@ -121,7 +130,8 @@ impl ServedKey {
         let is_of_tenant =
             |rule: &&Rule| rule.issuer.as_ref().is_none_or(|own| *own == user.issuer);
         let rules = || self.allow.iter().filter(is_of_tenant);
-        let is_listed = rules().flat_map(|rule| &rule.users).any(|name| user.is_named(name));
+        let is_listed =
+            rules().any(|rule| rule.users.iter().any(|name| user.is_named(name, rule.user_claim)));
         let role = rules().flat_map(|rule| &rule.roles).find(|role| user.roles.contains(role));
         let group = rules().flat_map(|rule| &rule.groups).find(|group| user.groups.contains(group));
         if is_listed || role.is_some() || group.is_some() {

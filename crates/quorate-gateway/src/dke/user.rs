@@ -1,14 +1,25 @@
 //! The user whom a verified token of Entra names.
 
 use crate::base::{Failure, FailureKind};
-use quorate_issuer::texts;
+use quorate_issuer::{UNVERIFIED_EMAIL, is_disowned, texts};
+use serde::Deserialize;
 use serde_json::Value;
+
+/// A claim that names a user.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum NameClaim {
+    Upn,
+    /// Entra does not verify it, and some tenants let users edit it.
+    Email,
+    Oid,
+}
 
 /// A person, or an application that acts for itself.
 pub(super) struct User {
     pub(super) issuer: String,
     /// The token's `upn`, `email` and `oid`, as far as it has them. Never empty.
-    names: Vec<String>,
+    names: Vec<(NameClaim, String)>,
     object_id: Option<String>,
     application: Option<String>,
     pub(super) roles: Vec<String>,
@@ -21,7 +32,17 @@ impl User {
     pub(super) fn from_claims(claims: &Value) -> Result<Self, Failure> {
         let text = |name: &str| claims[name].as_str().filter(|s| !s.is_empty()).map(str::to_owned);
         // A guest has no `upn`, and an application has only its `oid`.
-        let names: Vec<_> = ["upn", "email", "oid"].into_iter().filter_map(text).collect();
+        let is_unverified = is_disowned(claims, "email");
+        let names = [
+            (NameClaim::Upn, text("upn")),
+            (NameClaim::Email, text("email").filter(|_| !is_unverified)),
+            (NameClaim::Oid, text("oid")),
+        ];
+        let names: Vec<_> =
+            names.into_iter().filter_map(|(claim, name)| Some((claim, name?))).collect();
+        if names.is_empty() && is_unverified {
+            return Err(Failure::new(FailureKind::Denied, UNVERIFIED_EMAIL));
+        }
         if names.is_empty() {
             let message = "the token has no `upn`, `email` or `oid`, so no log could name its user";
             return Err(Failure::new(FailureKind::Invalid, message));
@@ -40,12 +61,15 @@ impl User {
 
     /// Returns the name for logs, in lower case: a grant compares claims byte for byte.
     pub(super) fn name(&self) -> String {
-        self.names[0].to_ascii_lowercase()
+        self.names[0].1.to_ascii_lowercase()
     }
 
+    /// Returns whether the claim `only`, or without it any of the three, has this value.
     /// Ignores the case of ASCII only. Unicode's folding would equate different addresses.
-    pub(super) fn is_named(&self, name: &str) -> bool {
-        self.names.iter().any(|own| own.eq_ignore_ascii_case(name))
+    pub(super) fn is_named(&self, name: &str, only: Option<NameClaim>) -> bool {
+        self.names.iter().any(|(claim, own)| {
+            only.is_none_or(|only| only == *claim) && own.eq_ignore_ascii_case(name)
+        })
     }
 
     /// Returns what the nodes are told about the user.

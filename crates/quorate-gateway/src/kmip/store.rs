@@ -19,7 +19,13 @@ use quorate_records::{self as records, Kind, Needs, Turn};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::{cmp::Reverse, fs::File, path::Path, sync::Mutex};
+use std::{
+    cmp::Reverse,
+    fs::{File, Metadata},
+    os::unix::fs::MetadataExt,
+    path::Path,
+    sync::Mutex,
+};
 
 /// The objects of a store.
 pub(super) struct Store {
@@ -64,6 +70,9 @@ impl Store {
     /// its key does not exist.
     pub(super) async fn refresh(&self) -> Stored<()> {
         let Some(since) = self.locked(|content| content.revision) else { return self.load().await };
+        if self.folder().is_some() && self.has_lost(self.writing.lock().await.as_ref()) {
+            return self.load().await;
+        }
         self.absorb(self.records.changes(Kind::Objects, Some(since)).await?)
     }
 
@@ -162,16 +171,29 @@ impl Store {
     async fn load(&self) -> Stored<()> {
         self.records.check().await?;
         let mut lock = self.writing.lock().await;
-        if self.locked(|content| content.revision.is_some()) {
+        if self.locked(|content| content.revision.is_some()) && !self.has_lost(lock.as_ref()) {
             return Ok(());
         }
         // Lock before reading: a second gateway would work from a stale copy in its memory.
         let own = self.folder().map(lock_folder).transpose()?;
-        self.absorb(self.records.changes(Kind::Objects, None).await?)?;
+        let all = self.records.changes(Kind::Objects, None).await?;
+        self.locked(|content| content.revision = None);
+        self.absorb(all)?;
         *lock = own;
         let objects = self.locked(|content| content.objects.len());
         tracing::info!(objects, "opened the KMIP store");
         self.settle().await
+    }
+
+    /// Returns whether a folder's lock file was removed or replaced, which lets another gateway in.
+    fn has_lost(&self, lock: Option<&File>) -> bool {
+        let identity = |file: Metadata| (file.dev(), file.ino());
+        self.folder().zip(lock).is_some_and(|(dir, lock)| {
+            let files =
+                tokio::task::block_in_place(|| [dir.join(LOCK).metadata(), lock.metadata()]);
+            let [named, held] = files.map(|file| file.ok().map(identity));
+            named != held
+        })
     }
 
     /// Takes in all records that have changed up to a revision.

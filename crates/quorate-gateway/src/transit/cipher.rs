@@ -241,7 +241,7 @@ async fn decrypt_items(
     old_places.retain(|at| results[*at].is_ok());
     if let Some(old_key) = old_key.filter(|_| !old_places.is_empty()) {
         let allowed: Vec<_> = old_places.iter().map(|at| batch.items[*at]).collect();
-        let opened = Box::pin(old_key.decrypt(&allowed)).await?;
+        let opened = Box::pin(old_key.decrypt(request.fields, &allowed)).await?;
         for (at, result) in old_places.into_iter().zip(opened) {
             results[at] = result;
         }

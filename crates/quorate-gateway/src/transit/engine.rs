@@ -102,10 +102,15 @@ impl Engine {
         }
         let mut reply = self.handle(route, mount, call).await?;
         let mut warning = ignored::warning(route, call.fields, false);
-        if let (Some(_), Protected::Key(_, name)) = (&warning, route)
+        if let Protected::Key(_, name) = route
+            && (warning.is_some() || !self.old_keys.is_empty())
             && let Ok(Some(entry)) = self.catalog.find(mount, name, Source::Cache).await
         {
-            warning = ignored::warning(route, call.fields, entry.is_oaep());
+            let old_key = self.old_keys.get(entry.key.name()).filter(|_| !entry.is_oaep());
+            warning = ignored::warning(route, call.fields, entry.is_oaep() || old_key.is_some());
+            if let Some(overlap) = old_key.and_then(|old_key| old_key.overlap(&entry.key)) {
+                reply.warn(&overlap);
+            }
         }
         if let Some(warning) = warning {
             reply.warn(&warning);

@@ -65,6 +65,10 @@ impl<'a> Fields<'a> {
         }
     }
 
+    pub(super) fn value(self, name: &str) -> &'a Value {
+        &self.0[name]
+    }
+
     pub(super) fn text(self, name: &str) -> Result<Option<&'a str>, Failure> {
         match &self.0[name] {
             Value::Null => Ok(None),

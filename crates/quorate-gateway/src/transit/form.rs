@@ -1,6 +1,9 @@
 //! Bodies that are forms (`application/x-www-form-urlencoded`), which OpenBao takes beside JSON.
 
-use super::fields::{self, MAX_VALUES, SecretJson};
+use super::{
+    document::Document,
+    fields::{self, MAX_VALUES, SecretJson},
+};
 use crate::base::{Failure, FailureKind};
 use http::{HeaderMap, header::CONTENT_TYPE};
 use serde_json::Value;
@@ -10,6 +13,15 @@ use zeroize::Zeroizing;
 /// Parses the body of a request. A form becomes an object of strings.
 pub(super) fn parse_body(headers: &HeaderMap, body: &[u8]) -> Result<SecretJson, Failure> {
     if is_form(headers, body) { parse(body) } else { fields::parse(body) }
+}
+
+/// Parses a body that will be stored.
+pub(super) fn parse_document(headers: &HeaderMap, body: &[u8]) -> Result<Document, Failure> {
+    if is_form(headers, body) {
+        Ok(Document::from_value(&parse(body)?.0))
+    } else {
+        Document::parse(body)
+    }
 }
 
 /// Goes by the first character too, as OpenBao does: `curl --data` calls every body a form.
@@ -40,7 +52,7 @@ pub(super) fn parse(body: &[u8]) -> Result<SecretJson, Failure> {
 }
 
 /// Refuses what Go refuses, and bytes that are no text. Lenient decoders would change a secret.
-fn unescape(escaped: &[u8]) -> Option<Zeroizing<String>> {
+pub(super) fn unescape(escaped: &[u8]) -> Option<Zeroizing<String>> {
     // The full capacity avoids a reallocation, which would leave an unwiped copy.
     let mut bytes = Zeroizing::new(Vec::with_capacity(escaped.len()));
     let mut rest = escaped.iter().copied();

@@ -7,8 +7,12 @@ use super::{
 };
 use std::collections::BTreeSet;
 
-/// Returns the warning for a request, if it has such fields. Only RSA-OAEP keys read a padding.
-pub(super) fn warning(route: Protected<'_>, fields: Fields<'_>, is_oaep: bool) -> Option<String> {
+/// Returns the warning for a request, if it has such fields. Only RSA keys read a padding.
+pub(super) fn warning(
+    route: Protected<'_>,
+    fields: Fields<'_>,
+    may_be_rsa: bool,
+) -> Option<String> {
     let (of_request, of_item) = known(route)?;
     let is_mount =
         matches!(route, Protected::Mount(MountOperation::Enable | MountOperation::Tune, _));
@@ -23,7 +27,12 @@ pub(super) fn warning(route: Protected<'_>, fields: Fields<'_>, is_oaep: bool) -
     for item in items.iter().flatten() {
         names.extend(item.names().filter(|name| !has(of_item, name) && *name != "reference"));
     }
-    names.retain(|name| !(is_oaep && oaep::PADDING_OPTIONS.contains(name)));
+    names.retain(|name| !(may_be_rsa && oaep::PADDING_OPTIONS.contains(name)));
+    describe(&names)
+}
+
+/// Returns the warning for these fields, if there are any.
+pub(super) fn describe(names: &BTreeSet<&str>) -> Option<String> {
     let shown = names.iter().take(MAX_NAMES).map(|name| {
         name.chars().take(MAX_LENGTH).flat_map(char::escape_default).collect::<String>()
     });

@@ -1,49 +1,59 @@
 //! Vault's key/value engines (docs/gateways/transit-secrets.md).
 //!
 //! Each value is an ordinary ciphertext, bound to the secret's path. A quorum decides on every read,
-//! write and deletion. This file has version 1, and `versions` has version 2.
+//! write and deletion. `plain` has version 1, and `versions` has version 2.
 
 mod history;
+mod key_check;
 mod mount;
+mod path;
+mod plain;
 mod versions;
 
 pub(super) use mount::{Mount, manage};
 
-use super::{engine::Call, fields, reply::Reply, route::Verb};
+use super::{document::Document, engine::Call, reply::Reply, route::Verb};
 use crate::{
     base::{Backend, Door, Failure, FailureKind, StartError},
     timing::SECRET_COUNT,
 };
 use history::History;
+use key_check::KeyCheck;
+use path::{decode, encode};
 use quorate_client::{Client, EncryptionContext, KeyName, Plaintext, Purpose};
 use quorate_host::sync;
-use quorate_records::{Change, Kind, Needs, Record, Store};
-use serde_json::{Value, json};
-use std::{collections::BTreeSet, sync::Mutex, time::Instant};
-use zeroize::Zeroizing;
+use quorate_records::{Kind, Needs, Record, Store};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+    time::Instant,
+};
 
 /// The secrets of all mounts.
 pub(super) struct Secrets {
     store: Store,
     key: KeyName,
+    pub(super) key_check: Arc<KeyCheck>,
     backend: Backend,
     /// The number of secrets when they were last counted, with those that this process has added.
     count: Mutex<Option<(Instant, usize)>>,
+    /// When the log last warned of a request for version 2 at a mount of version 1.
+    warned: Mutex<Option<Instant>>,
 }
 
 /// The part of a request's path that a mount serves.
-pub(super) struct Target<'a> {
+pub(super) struct Target {
     pub(super) mount: Mount,
-    pub(super) path: &'a str,
+    pub(super) path: String,
     pub(super) verb: Verb,
 }
 
 /// An authenticated request below a mount.
 pub(super) struct SecretRequest<'a> {
     pub(super) secrets: &'a Secrets,
-    pub(super) target: Target<'a>,
+    pub(super) target: Target,
     pub(super) call: Call<'a>,
-    pub(super) body: &'a Value,
+    pub(super) body: Document,
     /// A client whose requests name the caller in their claims.
     pub(super) client: Client,
     /// The refusal, if the caller may not change mounts.
@@ -53,8 +63,17 @@ pub(super) struct SecretRequest<'a> {
 impl Secrets {
     pub(super) fn new(door: &Door, store: Store, key: &str) -> Result<Self, StartError> {
         door.check_key(key, Purpose::Wrap);
+        let key_check =
+            Arc::new(KeyCheck::new(store.clone(), door.backend().client().clone(), key));
         let key = key.parse().map_err(StartError::config)?;
-        Ok(Self { store, key, backend: door.backend().clone(), count: Mutex::default() })
+        Ok(Self {
+            store,
+            key,
+            key_check,
+            backend: door.backend().clone(),
+            count: Mutex::default(),
+            warned: Mutex::default(),
+        })
     }
 
     /// Refuses one more secret if the store is full. Replicas together may exceed that a little.
@@ -71,7 +90,7 @@ impl Secrets {
     }
 }
 
-impl Target<'_> {
+impl Target {
     /// Returns the operation's name in metrics, logs and claims.
     pub(super) fn label(&self) -> &'static str {
         let removes = |action| self.mount.has_versions && self.path.starts_with(action);
@@ -93,7 +112,7 @@ impl SecretRequest<'_> {
         self.answer().await.map_err(|failure| {
             // Castellan takes a write for stored unless its status is 403, 500 or 503.
             let kind = match failure.kind {
-                // The statuses of the mount `kv` are released.
+                // The statuses of the built-in mount are released.
                 kind if self.target.mount.id.is_none() => kind,
                 Disabled => Denied,
                 Throttled => Unavailable,
@@ -108,41 +127,7 @@ impl SecretRequest<'_> {
         if self.target.mount.has_versions {
             return Box::pin(self.perform_with_versions()).await;
         }
-        let (store, path) = (&self.secrets.store, self.target.path);
-        let change = match self.target.verb {
-            Verb::List => return self.list(path).await,
-            Verb::Other => return Ok(Reply::wrong_method()),
-            Verb::Write => {
-                let name = self.name(path)?;
-                if self.body.as_object().is_none_or(serde_json::Map::is_empty) {
-                    return Err(Failure::invalid("missing data fields"));
-                }
-                // An existing secret can be replaced even when the store is full.
-                if store.get(&name).await?.is_none() {
-                    self.secrets.make_room().await?;
-                }
-                Change::put(name, self.seal(path, self.body).await?)
-            }
-            verb @ (Verb::Read | Verb::Delete) => {
-                let name = self.name(path)?;
-                let Some(ciphertext) = store.get(&name).await? else {
-                    return Ok(if verb == Verb::Read {
-                        Reply::nothing()
-                    } else {
-                        Reply::no_content()
-                    });
-                };
-                // Only a caller whom the nodes let read a secret may delete it.
-                let json = self.open(path, &ciphertext).await?;
-                if verb == Verb::Read {
-                    return Ok(Reply::data(fields::parse(&json)?.0.take()));
-                }
-                Change::remove(name)
-            }
-        };
-        self.secrets.turn(&self.target.mount).await?.commit(&[change]).await?;
-        // Like Vault, answer a write or a deletion with 204 and no body.
-        Ok(Reply::no_content())
+        self.perform_plain().await
     }
 
     async fn open(&self, path: &str, ciphertext: &[u8]) -> Result<Plaintext, Failure> {
@@ -155,8 +140,8 @@ impl SecretRequest<'_> {
         Ok(self.client.decrypt(ciphertext, &self.context(path)?).await?)
     }
 
-    async fn seal(&self, path: &str, secret: &Value) -> Result<Vec<u8>, Failure> {
-        let json = Zeroizing::new(secret.to_string());
+    async fn seal(&self, path: &str, secret: &Document) -> Result<Vec<u8>, Failure> {
+        let json = secret.to_bytes();
         if json.len() > MAX_SECRET {
             return Err(too_large());
         }
@@ -168,7 +153,7 @@ impl SecretRequest<'_> {
                 let reason = "--kv-key must be a key with the purpose wrap, and no alias";
                 return Err(Failure::new(FailureKind::WrongPurpose, reason));
             }
-            Ok(self.client.encrypt(&key, json.as_bytes(), &self.context(path)?).await?)
+            Ok(self.client.encrypt(&key, json.as_slice(), &self.context(path)?).await?)
         };
         backend.looking_again(encrypt).await
     }
@@ -183,13 +168,9 @@ impl SecretRequest<'_> {
             .filter_map(|name| name.strip_prefix(&prefix)?.strip_suffix(mount.suffix()));
         // A subfolder appears once, with its slash. Only another mount's names have a `=` here.
         let entries: BTreeSet<String> = (paths.filter(|path| !path.contains('=')))
-            .filter_map(|path| Some(path.split_inclusive('+').next()?.replace('+', "/")))
+            .filter_map(|path| path.split_inclusive('+').next().map(decode))
             .collect();
-        Ok(if entries.is_empty() {
-            Reply::nothing()
-        } else {
-            Reply::data(json!({ "keys": entries }))
-        })
+        Reply::page(&entries, self.call.head.uri.query())
     }
 
     fn name(&self, path: &str) -> Result<String, Failure> {
@@ -229,17 +210,6 @@ pub(crate) fn note_needs(
     Ok(())
 }
 
-/// Returns a path as part of a record's name. A path has no `+`, so the mapping is reversible.
-fn encode(path: &str) -> Result<String, Failure> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@:/".contains(&byte);
-    if !(1..=MAX_PATH).contains(&path.len()) || !path.bytes().all(is_allowed) {
-        return Err(Failure::invalid(format!(
-            "a path has 1 to {MAX_PATH} letters, digits and . _ - @ : /"
-        )));
-    }
-    Ok(path.replace('/', "+"))
-}
-
 fn too_large() -> Failure {
     Failure::new(
         FailureKind::TooLarge,
@@ -247,8 +217,6 @@ fn too_large() -> Failure {
     )
 }
 
-/// Bytes of a path. With a mount's prefix and a temporary file's suffix it fits a file's name.
-const MAX_PATH: usize = 200;
 /// Bytes of a secret's JSON. A key of KES has a few hundred.
 const MAX_SECRET: usize = 64 * 1024;
 /// Secrets in the store, so that a caller cannot fill the disk.

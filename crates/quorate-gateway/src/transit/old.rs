@@ -1,8 +1,9 @@
-//! The ciphertexts of an old Vault or OpenBao, which that server opens (docs/migrating.md).
+//! The ciphertexts of an old Vault or OpenBao, which that server opens (docs/guides/migration.md).
 //!
 //! The gateway's token opens them for everybody. So `cipher` first has the quorum use the key in
 //! the caller's name, and sends only what the nodes have allowed and logged.
 
+mod overlap;
 mod server;
 
 use super::{
@@ -11,8 +12,9 @@ use super::{
     convergent,
     fields::{Bytes, Fields},
     route::check_mount,
+    versioned,
 };
-use crate::base::{Door, Failure, StartError, refuse_oaep};
+use crate::base::{Door, Failure, StartError};
 use prometheus_client::metrics::counter::Counter;
 use quorate_client::{
     Client, Format, KeyName,
@@ -22,7 +24,11 @@ use quorate_client::{
     },
 };
 use server::{Endpoint, OldServer};
-use std::{collections::HashMap, path::PathBuf, sync::Arc};
+use std::{
+    collections::HashMap,
+    path::PathBuf,
+    sync::{Arc, atomic::AtomicU32},
+};
 
 // The settings of a move from Vault. (clap would show a doc comment here as the door's help.)
 #[derive(Debug, Default, clap::Args, serde::Deserialize)]
@@ -44,7 +50,7 @@ pub(super) struct OldSettings {
 
 /// The listed keys, by their names in the cluster. A caller's name would not do: whoever deletes a
 /// frozen key and creates it again would get the old ciphertexts with it.
-pub(super) struct OldKeys(HashMap<KeyName, OldKey>);
+pub(super) struct OldKeys(HashMap<KeyName, Arc<OldKey>>);
 
 /// The old server's counterpart of a key.
 pub(super) struct OldKey {
@@ -53,10 +59,12 @@ pub(super) struct OldKey {
     path: String,
     endpoint: Endpoint,
     arrivals: Counter,
+    /// The highest version that the old key is known to have.
+    newest: AtomicU32,
 }
 
 impl OldKeys {
-    /// Checks the settings. It calls no server, so the door starts while the old one is away.
+    /// Checks the settings. It waits for no server, so the door starts while the old one is away.
     pub(super) fn open(
         door: &Door,
         settings: &OldSettings,
@@ -74,32 +82,33 @@ impl OldKeys {
             let (name, old_mount, old_name) = split_key(listed, mount).ok_or_else(|| {
                 StartError::config(format!("--old-key {listed}: expected NAME or NAME=MOUNT/NAME"))
             })?;
-            let route = format!("v1/{old_mount}/decrypt/{old_name}");
-            let key = OldKey {
+            let key = Arc::new(OldKey {
                 door: door.clone(),
                 path: format!("{old_mount}/{old_name}"),
-                endpoint: server.endpoint(old_server, &route, old_ca_file.as_deref())?,
+                endpoint: server.endpoint(
+                    old_server,
+                    old_mount,
+                    old_name,
+                    old_ca_file.as_deref(),
+                )?,
                 arrivals: door.old_ciphertexts(name.as_str()),
-            };
-            if keys.insert(name.clone(), key).is_some() {
+                newest: AtomicU32::new(1),
+            });
+            if keys.insert(name.clone(), Arc::clone(&key)).is_some() {
                 return Err(StartError::config(format!("--old-key lists {name} twice")));
             }
-            let backend = door.backend().clone();
-            // A mistyped name would count nothing, which looks like the end of the move. So would an
-            // RSA-OAEP key: the old server's ciphertexts look like its own, and never go there.
-            door.spawn(async move {
-                let found = backend.key(name.as_str()).await;
-                if let Err(error) = found.and_then(|key| refuse_oaep(&key)) {
-                    tracing::warn!(key = %name, %error, "cannot use a key of --old-key");
-                }
-            });
+            door.spawn(key.watch(name));
         }
         door.watch_files("old_token", move || server.reload_fails());
         Ok(Self(keys))
     }
 
     pub(super) fn get(&self, name: &KeyName) -> Option<&OldKey> {
-        self.0.get(name)
+        self.0.get(name).map(Arc::as_ref)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 }
 
@@ -115,8 +124,16 @@ impl OldKey {
     }
 
     /// Has the old server open items that the quorum has allowed, and returns a result for each.
-    pub(super) async fn decrypt(&self, items: &[Fields<'_>]) -> Result<Results<Bytes>, Failure> {
-        self.endpoint.decrypt(items).await
+    pub(super) async fn decrypt(
+        &self,
+        request: Fields<'_>,
+        items: &[Fields<'_>],
+    ) -> Result<Results<Bytes>, Failure> {
+        let results = self.endpoint.decrypt(request, items).await?;
+        for (item, _) in items.iter().zip(&results).filter(|(_, result)| result.is_ok()) {
+            self.note_version(versioned::ciphertext(*item)?.0);
+        }
+        Ok(results)
     }
 }
 

@@ -1,23 +1,29 @@
 //! Responses in OpenBao's envelopes.
 
-use super::fields::SecretJson;
+use super::{document::Document, fields::SecretJson, form, route::parameter};
 use crate::base::{Failure, FailureKind, RetryHeader, json_response};
-use axum::response::{IntoResponse, Response};
+use axum::{
+    body::Bytes,
+    response::{IntoResponse, Response},
+};
 use http::StatusCode;
 use quorate_client::Millis;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// A status with a JSON body.
 pub(super) struct Reply {
     status: StatusCode,
     body: SecretJson,
+    /// It replaces the body's `data`.
+    secret: Option<Document>,
     retry: Option<RetryHeader>,
 }
 
 impl Reply {
     /// Returns a reply without an envelope.
     pub(super) fn bare(status: StatusCode, body: Value) -> Self {
-        Self { status, body: SecretJson(body), retry: None }
+        Self { status, body: SecretJson(body), secret: None, retry: None }
     }
 
     /// Returns the envelope of a success.
@@ -28,6 +34,24 @@ impl Reply {
         });
         // `json!` would copy the data and drop the original unwiped.
         Self::bare(StatusCode::OK, envelope).with("data", data)
+    }
+
+    /// Returns the envelope of a stored secret.
+    pub(super) fn secret(data: Document) -> Self {
+        Self { secret: Some(data), ..Self::data(Value::Null) }
+    }
+
+    /// Returns the part of a list that a query's `after` and `limit` select.
+    pub(super) fn page(names: &BTreeSet<String>, query: Option<&str>) -> Result<Self, Failure> {
+        let after = form::unescape(parameter(query, "after").unwrap_or_default().as_bytes());
+        let after = after.ok_or_else(|| Failure::invalid("after must be escaped UTF-8"))?;
+        let limit = parameter(query, "limit").filter(|limit| !limit.is_empty()).unwrap_or("0");
+        let limit: i64 =
+            limit.parse().map_err(|_| Failure::invalid("limit must be a whole number"))?;
+        let limit = usize::try_from(limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        let names: Vec<_> = names.iter().filter(|name| **name > *after).take(limit).collect();
+        // OpenBao answers an empty list with 404.
+        Ok(if names.is_empty() { Self::nothing() } else { Self::data(json!({ "keys": names })) })
     }
 
     pub(super) fn error(status: StatusCode, message: &str) -> Self {
@@ -96,7 +120,12 @@ impl IntoResponse for Reply {
         if self.status == StatusCode::NO_CONTENT {
             return self.status.into_response();
         }
-        (self.retry, json_response(self.status, &self.body.0)).into_response()
+        let mut response = json_response(self.status, &self.body.0);
+        if let Some(secret) = self.secret {
+            let body = Document::from_value(&self.body.0).with("data", secret);
+            *response.body_mut() = Bytes::from_owner(body.to_bytes()).into();
+        }
+        (self.retry, response).into_response()
     }
 }
 

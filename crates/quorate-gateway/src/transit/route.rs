@@ -291,7 +291,7 @@ fn split_versions(path: &str) -> (&str, Versions) {
 
 /// Removes leading, trailing and doubled slashes, which clients produce when they join paths.
 pub(super) fn normalize(path: &str) -> String {
-    // Of the characters of keys' names and secrets' paths, URL encoders escape only these.
+    // No route depends on other escapes. The key/value engine decodes those of secrets' paths.
     let escapes = [("%2F", "/"), ("%2f", "/"), ("%40", "@"), ("%3A", ":"), ("%3a", ":")];
     let path = escapes.iter().fold(path.to_owned(), |path, (from, to)| path.replace(from, to));
     path.split('/').filter(|segment| !segment.is_empty()).collect::<Vec<_>>().join("/")

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::base::{Door, ProviderSettings, Providers, SecretFile, StartError};
 use quorate_client::file;
-use quorate_issuer::Condition;
+use quorate_issuer::{Condition, KeyCache};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -47,14 +47,14 @@ impl AccessFile {
         path: &Path,
         has_migration_key: bool,
     ) -> Result<SecretFile<Self>, StartError> {
-        let door = door.clone();
+        let (door, cache) = (door.clone(), KeyCache::default());
         SecretFile::follow(path, move |path| {
             let text = file::read_text(path, MAX_FILE).map_err(StartError::config)?;
             let dir = path.parent().unwrap_or(Path::new(""));
             let file = toml::from_str::<File>(&text).map_err(|error| error.to_string());
-            file.and_then(|file| file.check(&door, dir, has_migration_key)).map_err(|error| {
-                StartError::config(format!("{}: {}", path.display(), error.trim()))
-            })
+            file.and_then(|file| file.check(&door, dir, &cache, has_migration_key)).map_err(
+                |error| StartError::config(format!("{}: {}", path.display(), error.trim())),
+            )
         })
     }
 }
@@ -81,7 +81,13 @@ struct File {
 }
 
 impl File {
-    fn check(self, door: &Door, dir: &Path, has_migration_key: bool) -> Result<AccessFile, String> {
+    fn check(
+        self,
+        door: &Door,
+        dir: &Path,
+        cache: &KeyCache,
+        has_migration_key: bool,
+    ) -> Result<AccessFile, String> {
         if !self.migrate_from.is_empty() && !has_migration_key {
             return Err("migrate_from needs --migration-key".into());
         }
@@ -112,7 +118,8 @@ impl File {
         let old_services = self.migrate_from.into_iter().map(old).collect::<Result<_, _>>()?;
         let new_services = self.migrate_to.into_iter().map(ServiceEntry::into_provider);
         let new_services = new_services.collect::<Result<_, _>>()?;
-        let open = |list: Vec<_>| Providers::open(door, dir, list).map_err(|e| e.to_string());
+        let open =
+            |list: Vec<_>| Providers::open(door, dir, list, cache).map_err(|e| e.to_string());
         Ok(AccessFile {
             identity_providers: open(users)?,
             new_services: open(new_services)?,

@@ -7,7 +7,7 @@ use super::{
     route::{Operation, ServiceUrl},
 };
 use crate::base::{Failure, FailureKind, Providers, name_caller};
-use quorate_issuer::Condition;
+use quorate_issuer::{Condition, UNVERIFIED_EMAIL, is_disowned};
 use serde_json::Value;
 
 /// A verified authentication token: an identity provider's word on who calls.
@@ -31,6 +31,10 @@ impl<'a> User<'a> {
         name_caller(&email);
         let scope = access.scopes.get(token.require("iss")?).ok_or_else(|| token.lacks("iss"))?;
         token.require_all(&scope.conditions, "its provider's conditions")?;
+        // Providers often copy `google_email` from `email`, so the flag covers both.
+        if is_disowned(&token.claims, "email") {
+            return Err(denied(UNVERIFIED_EMAIL));
+        }
         Ok(Self { email, delegate: token.address("delegated_to")?, scope, token })
     }
 

@@ -1,12 +1,13 @@
 //! Finds the freeze that stops a use: an operator's, or that of the node's own administrator.
 
 use super::{Access, Denial, groups::Vouched};
-use crate::{local::board::Derived, sync};
+use crate::{local::board::Derived, setup::succession::next_identity, sync};
 use quorate_board::{
     Held, Notice, Section,
     freeze::{Freezes, MAX_OWN, OwnFreeze, OwnFreezes, Target},
     lasting::BY_RECOVERY,
     notice::Remark,
+    renewal,
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
@@ -23,6 +24,8 @@ pub(crate) struct Frost {
     own: RwLock<Arc<Vec<OwnFreeze>>>,
     /// The roster of the recovery that brought this node. All is frozen until a quorum lifts that hash.
     recovery: std::sync::OnceLock<quorate_types::Hash>,
+    /// The home, in which the administrator makes a next identity.
+    pub(crate) home: std::sync::OnceLock<std::path::PathBuf>,
 }
 
 impl Frost {
@@ -104,8 +107,21 @@ pub(crate) fn check_dealing(access: &Access, key: &KeyName) -> Result<(), Fault>
 pub(crate) fn check_receivers(access: &Access, committee: &Committee) -> Result<(), Fault> {
     let Some(index) = posted(access)? else { return Ok(()) };
     let now = access.local.now().wall;
+    let (cluster, mut successors) = (access.local.cluster(), Vec::new());
+    for held in index.in_force(now) {
+        let version = held.posting.posting().roster_version;
+        if let Some((before, _)) = cluster.roster_at(version)
+            && let Some((next, hash)) = cluster.roster_at(version + 1)
+            && let Some(node) = renewal::covered(held, before, next)
+            && renewal::is_declared(&*access.local.sheet(Section::Inbox)?, hash)
+        {
+            successors.push((node.identity, held));
+        }
+    }
     let halt = committee.members().iter().find_map(|member| {
-        let frozen = describe(access, index.on(&Target::Dealings(member.identity), now)?)?;
+        let inherited = successors.iter().find(|(identity, _)| *identity == member.identity);
+        let own = index.on(&Target::Dealings(member.identity), now);
+        let frozen = describe(access, own.or(inherited.map(|(_, held)| *held))?)?;
         let what = format!("dealing to node {}", member.index);
         Some(Frozen::new(&what, &frozen.by, &frozen.reason, frozen.until))
     });
@@ -121,7 +137,8 @@ pub(crate) fn await_confirmation(access: &Access) {
     }
 }
 
-/// Returns the freezes in force that are not on the board: a recovery's, and the administrator's.
+/// Returns the freezes in force that are not on the board: a recovery's, the administrator's, and a
+/// halt's on the next identity.
 pub(crate) fn unposted(access: &Access) -> Result<OwnFreezes, Fault> {
     let now = access.local.now().wall;
     let remark = |text| Remark::new(text).unwrap_or_default();
@@ -136,7 +153,26 @@ pub(crate) fn unposted(access: &Access) -> Result<OwnFreezes, Fault> {
         by: remark(BY_RECOVERY),
         reason: remark(UNCONFIRMED),
     });
-    Ok(OwnFreezes(access.freezes.own(now).0.into_iter().chain(recovery).take(MAX_OWN).collect()))
+    let successor = halted_successor(access)?.map(|(identity, since)| OwnFreeze {
+        target: Target::Dealings(identity),
+        since,
+        until: None,
+        by: remark("a halt"),
+        reason: remark("the halted disk had this next identity"),
+    });
+    let all = access.freezes.own(now).0.into_iter().chain(recovery).chain(successor);
+    Ok(OwnFreezes(all.take(MAX_OWN).collect()))
+}
+
+/// Returns the home's next identity with its time, if dealings to this node were halted after that.
+fn halted_successor(access: &Access) -> Result<Option<(PublicKey, Millis)>, Fault> {
+    let Some(index) = posted(access)? else { return Ok(None) };
+    let in_force = index.in_force(access.local.now().wall);
+    let halts = in_force.filter(|held| renewal::halts(held, &access.local.me));
+    // A halt arrives late at a node that was stopped, and its author's clock can be ahead.
+    let last = halts.map(|held| held.arrived.min(held.posting.posting().issued_at)).max();
+    let halted = last.zip(access.freezes.home.get());
+    Ok(halted.and_then(|(at, home)| next_identity(home).filter(|(_, made)| *made <= at)))
 }
 
 fn unconfirmed(access: &Access) -> Result<Option<Frozen>, Fault> {

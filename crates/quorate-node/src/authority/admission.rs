@@ -55,7 +55,7 @@ impl Vouched {
         self.note(predecessor, roster, self.peers(order, &roster));
     }
 
-    pub(super) fn peers(&self, order: &Hash, roster: &Hash) -> usize {
+    pub(crate) fn peers(&self, order: &Hash, roster: &Hash) -> usize {
         let counts = lock(&self.0);
         counts.get(order).filter(|(counted_in, _)| counted_in == roster).map_or(0, |(_, n)| *n)
     }

@@ -47,7 +47,9 @@ fn sign(authority: &Authority, question: &[u8], query: &Query) -> Read<(Vec<u8>,
             (local.attest(question, report).to_bytes(), stored_orders(&*local.store, &named)?)
         }
         About::Inventory(cursor) => {
-            (local.attest(question, inventory::page(local, cursor)?).to_bytes(), Vec::new())
+            let narrowed =
+                if cursor.is_empty() { inventory::narrowed(&*local.store)? } else { Vec::new() };
+            (local.attest(question, inventory::page(local, cursor)?).to_bytes(), narrowed)
         }
         About::Show(order) => {
             (acknowledge(&[*order], &Committees::None)?, stored_orders(&*local.store, &[*order])?)

@@ -44,6 +44,13 @@ pub(super) fn page(local: &Local, cursor: &[u8]) -> Read<Inventory> {
     Ok(Inventory { entries, next: Vec::new() })
 }
 
+/// Returns the encoded subjects that an order narrows. The inventory omits such an order, and its
+/// announcement expires, so a reader would not know for which values to ask.
+pub(super) fn narrowed(store: &dyn Store) -> Read<Vec<Vec<u8>>> {
+    let records = store.scan(Tree::Orders, &[tag::NARROWING], None, MAX_ENTRIES)?;
+    Ok(records.iter().map(|(key, _)| key[1..].to_vec()).collect())
+}
+
 fn order_entry(local: &Local, (key, value): &Record) -> Read<Option<Entry>> {
     let store = &*local.store;
     let is_aside = key[0] == tag::HELD;

@@ -190,6 +190,7 @@ fn judge(
     }
     check_creation(store, mandate, create, &order.order().predecessor)?;
     check_room(store, name, order.order())?;
+    check_name(authority, order.order(), name)?;
     check_moves(authority, mandate, create)?;
     if create.first_number > first_number(store, name)? {
         return rule(Ruling::Behind, format!("the order skips epoch numbers of key {name}"));
@@ -236,6 +237,25 @@ fn check_holder(access: &Access, warrant: &Warrant, name: &KeyName) -> Result<Ma
         quorate_board::widening::narrow_mandate(&mut terms, &next);
     }
     Ok(terms)
+}
+
+/// Refuses a new key under the name of a lost one. Applications create a missing key by themselves.
+fn check_name(authority: &Authority, order: &Order, name: &KeyName) -> Result<(), Objection> {
+    if order.predecessor != Hash::default() {
+        return Ok(());
+    }
+    let (seal, entry) = (authority.seal.get(), quorate_recovery::lost_name(name));
+    if seal.missing_for(&entry).is_some() {
+        return rule(Ruling::Behind, "the node lacks the roster's seal");
+    }
+    if seal.contains(&entry) {
+        let text = format!(
+            "key {name} was lost in a recovery, and may return; operators give its name up with \
+             quorate cluster seal --free-name {name}"
+        );
+        return rule(Ruling::Outside, text);
+    }
+    Ok(())
 }
 
 /// Refuses a further version that would undo or overtake the operators' move of its key.

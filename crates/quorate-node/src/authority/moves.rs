@@ -1,7 +1,7 @@
-//! Keeps schedules and mandates from undoing a move.
+//! Keeps schedules, mandates and renewals from undoing a move.
 //!
-//! Both name a committee once, and create versions for years. Operators may have drained a node or
-//! raised a threshold since.
+//! The first two name a committee once, and create versions for years. Operators may have drained a
+//! node or raised a threshold since.
 
 use super::{Authority, widening::is_overtaken};
 use crate::{
@@ -18,7 +18,9 @@ use quorate_store::Store;
 use quorate_types::{
     Action, ChainId, Committee, CreateKey, Format, KeyName, Order, RotateKey, Terms,
     mandate::{Warrant, is_mandated},
-    schedule::{moved_since, undoes},
+    order::order_hash,
+    schedule::{committee, moved_since, undoes},
+    sequel,
 };
 
 /// Checks a step that would begin to create a scheduled version.
@@ -43,6 +45,52 @@ pub(crate) fn check_step(
     } else {
         return Ok(());
     };
+    Err(Fault::new(FaultKind::FailedPrecondition, text))
+}
+
+/// Refuses the move of a renewal if it lowers the threshold that operators last ordered. Its signers
+/// have agreed to other identities, and to nothing else.
+pub(crate) fn check_sequel(
+    local: &Local,
+    request: &Request,
+    state: &VersionState,
+) -> Result<(), Fault> {
+    let (signed, parent, earlier) = match request {
+        // The step verifies these, and the next one goes by what this node has stored.
+        Request::Prepare(prepare) => {
+            let parent = prepare.descent.as_ref().map(|descent| descent.parent());
+            (Some(&prepare.order), parent, &prepare.earlier[..])
+        }
+        Request::Deal(_) => (state.order.as_ref(), state.in_force(), &[][..]),
+        _ => return Ok(()),
+    };
+    let order = signed.and_then(|signed| Order::from_bytes(&signed.0.body).ok());
+    let Some((order, parent)) = order.filter(sequel::is_part).zip(parent) else { return Ok(()) };
+    let Action::Reshare(to) = &order.action else { return Ok(()) };
+    let (epoch, mut applied, mut hash) =
+        (&parent.certificate.public, Vec::new(), order.predecessor);
+    let sent = earlier.iter().map(|link| (order_hash(&order.fingerprint, &link.0.body), link));
+    let sent: std::collections::BTreeMap<_, _> = sent.collect();
+    loop {
+        let stored = records::order(&*local.store, &hash).map_err(|e| e.fault(local))?;
+        let link = stored.as_ref().or(sent.get(&hash).copied());
+        let link = link.and_then(|link| Order::from_bytes(&link.0.body).ok()).filter(|link| {
+            Terms::from_action(&link.action).is_some_and(|t| t.first_number > epoch.epoch.number)
+        });
+        let Some(link) = link else { break };
+        hash = link.predecessor;
+        applied.push(link);
+    }
+    let unfinished = sequel::unfinished(epoch, applied);
+    let least = unfinished.as_ref().and_then(committee).unwrap_or(&epoch.committee).threshold();
+    let (name, got) = (&to.name, to.committee.threshold());
+    if got >= least {
+        return Ok(());
+    }
+    let text = format!(
+        "a renewal must not lower the threshold of {name} from {least} to {got}; run quorate cluster \
+         renew of this release"
+    );
     Err(Fault::new(FaultKind::FailedPrecondition, text))
 }
 

@@ -66,7 +66,7 @@ fn is_disk_intact(custody: &Custody, nonce: &[u8; 32]) -> Result<bool, Fault> {
         }
         // The node keeps serving from memory, which lets operators move its shares elsewhere.
         Err(error) => {
-            tracing::error!(%error, "the store would not open again; replace this node unless it is mended");
+            tracing::error!(%error, "the store would not open again; replace this node unless it is mended: quorate cluster replace NODE --invite");
             false
         }
     };
@@ -92,7 +92,7 @@ pub(crate) fn mend(custody: &Custody, nonce: &[u8; 32]) -> Result<(), Fault> {
         }
         Err(error @ StoreError::Poisoned { .. }) => Err(custody.local.store_fault(&error)),
         Err(error) => {
-            tracing::error!(%error, "the store cannot be mended; replace this node");
+            tracing::error!(%error, "the store cannot be mended; replace this node: quorate cluster replace NODE --invite");
             Err(Fault::unavailable("the node cannot rewrite its store; see its log"))
         }
     }

@@ -9,7 +9,7 @@ use crate::{
 use quorate_host::{ask, durable};
 use quorate_node::{
     Config, KekSource, config, kek,
-    recovery::{self, Dealing, NewHome},
+    recovery::{self, BEFORE_RECOVERY as OLD, Dealing, NewHome},
 };
 use quorate_rpc::room::{MAX_ROOM, Room, now, topic};
 use quorate_types::invitation::{Invitation, Site, code};
@@ -19,8 +19,6 @@ use std::{fs, io, path::Path};
 const NEW: &str = "recovered";
 /// The recovery's folder, until the switch.
 const FILES: &str = "recovery-files";
-/// Begins the name of the folder that keeps the old home.
-const OLD: &str = "before-recovery-";
 /// Marks a new home whose predecessor's dealings are safe with the host. It names the old home's folder.
 const DEALT: &str = "dealt";
 
@@ -73,12 +71,15 @@ async fn deal(
     args.write_archive(&new)?;
     offer.disks.iter().for_each(|disk| println!("{}: {} shares", disk.home.display(), disk.shares));
     let is_news =
-        |warning: &&String| args.archive.is_none() || !warning.starts_with("archive.toml");
+        |warning: &&String| args.archive().is_none() || !warning.starts_with("archive.toml");
     offer.warnings.iter().filter(is_news).for_each(warn);
-    let berth = offer.code.unwrap_or_default();
-    room.send(topic::CARD, berth.0);
+    // The first card stays, and a second run may offer more disks.
+    room.send(topic::CARD, offer.node.map(|node| *node.identity.as_bytes()).unwrap_or_default());
     room.send(topic::OFFER, quorate_host::bounded::read(&out, MAX_ROOM as u64).map_err(failed)?);
-    println!("code {}: read it to every operator who signs", code(&berth.0));
+    println!(
+        "code {}: read it to every operator who signs",
+        code(&offer.code.unwrap_or_default().0)
+    );
 
     // The host sends the roster once a quorum has signed.
     let is_signed = |topic: &str| topic == "file/plan.qvol" || topic.ends_with(".signed.qvol");
@@ -90,16 +91,17 @@ async fn deal(
     print_stakes(&dealing);
     let hash = dealing.recovery().decree().hash();
     let question = "The 16 digits of the recovery, as an operator reads them to you";
-    let fits = |typed: &str| typed.len() >= 16 && recovery::names(typed, &hash);
-    let typed = ask::code(question, fits).map_err(failed)?;
+    let fits = |typed: &str| recovery::names(typed, &hash);
+    let typed = ask::recovery_digits(question, fits).map_err(failed)?;
     let dealt = dealing.deal(Some(&typed), now()).map_err(failure)?;
     dealt.warnings.iter().for_each(warn);
-    for name in dealt.disks.iter().filter_map(|disk| disk.file.file_name()) {
-        room.send_file(&files, &name.to_string_lossy()).map_err(failed)?;
-    }
+    let names = dealt.disks.iter().filter_map(|disk| disk.file.file_name());
+    let names: Vec<_> = names.map(|name| name.to_string_lossy()).collect();
+    names.iter().try_for_each(|name| room.send_file(&files, name)).map_err(failed)?;
     // The host must not find this letter before the files.
     room.wait(&|_| false, |_| Some(())).await.map_err(failed)?;
-    room.send(topic::DONE, []);
+    let codes = dealt.disks.iter().map(|disk| Ok(code(&fs::read(&disk.file)?)));
+    room.send(topic::DONE, codes.collect::<io::Result<Vec<_>>>().map_err(failed)?.join("\n"));
     room.letter(invitation.host, &topic::received(&site.name)).await.map_err(failed)?;
     let folder = format!("{OLD}{}", hash.short());
     durable::replace(&new.join(DEALT), folder.as_bytes(), 0o644)

@@ -8,6 +8,7 @@ use std::{
 
 /// Reads the file into the node. Blocks.
 pub(super) fn load(access: &Access, home: &Path) {
+    access.freezes.home.get_or_init(|| home.to_owned());
     let freezes = own_freezes::read(home);
     let count = freezes.len();
     if access.freezes.set_own(freezes) {

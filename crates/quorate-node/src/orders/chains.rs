@@ -132,6 +132,7 @@ pub(crate) fn follow_verified(
         let missing = before.as_bytes().to_vec();
         return Ok(FollowChainResponse { missing, ..FollowChainResponse::default() });
     }
+    forks::give_way(orders, missed)?;
     // The page joins the stored chain. It came newest first, and is applied oldest first.
     let missed: Vec<&VerifiedOrder> = missed.iter().rev().collect();
     let (fitting, refused) = fitting(orders, &missed)?;

@@ -6,9 +6,11 @@
 
 mod end;
 mod kept;
+mod retries;
 mod rosters;
 
 pub(crate) use end::{End, end};
+pub(crate) use retries::give_way;
 pub(crate) use rosters::{Steps, proven_under_fallen, take_back};
 
 use crate::{
@@ -88,9 +90,24 @@ pub(crate) fn report(local: &Local) -> records::Read<ForkReport> {
     forks.take(MAX_FORKS).collect::<Result<_, _>>().map(ForkReport)
 }
 
-/// Records that `second` has the same predecessor as `first`, which is kept for now. Returns the
-/// refusal for the caller.
+/// Returns the refusal of `second`, which has the same predecessor as `first`. Records the fork, unless
+/// one order only repeats the other.
 pub(crate) fn note(local: &Local, first: &Hash, second: &VerifiedOrder) -> Result<Fault, Fault> {
+    // A ceremony's step can name a first order that came with it, and is not stored.
+    let held = holds(local, first)?.then(|| end::applied(local, first));
+    let held = held.transpose().map_err(|e| e.fault(local))?;
+    if !held.is_some_and(|held| retries::is_retry(&held, second)) {
+        return record(local, first, second);
+    }
+    let text = format!(
+        "order {first} came first and has the same predecessor. It creates the same key version, so \
+         this order changes nothing. If that version is missing, run the command again"
+    );
+    Ok(Fault::new(FaultKind::AlreadyExists, text))
+}
+
+/// Records a fork, in which `first` is kept for now. Returns the refusal of `second`.
+fn record(local: &Local, first: &Hash, second: &VerifiedOrder) -> Result<Fault, Fault> {
     let failed = |e: RecordError| e.fault(local);
     let store = &*local.store;
     let refused = second.hash();

@@ -84,7 +84,7 @@ pub(crate) fn position(store: &dyn Store, hash: Hash) -> Read<Option<Position>> 
 }
 
 /// Returns the number under which an order is listed.
-pub(super) fn sequence(store: &dyn Store, position: Position) -> Read<Option<u64>> {
+pub(crate) fn sequence(store: &dyn Store, position: Position) -> Read<Option<u64>> {
     let Some(number) = store.get(Tree::Orders, &entry_key(&Topic::All, position))? else {
         return Ok(None);
     };

@@ -1,7 +1,7 @@
 //! Deals old disks to the nodes of a signed recovery, and readies the new home for its start.
 
 use super::{
-    DiskSummary, RecoveryError, disk,
+    DiskSummary, RecoveryError, disk, offered,
     old_home::{OldHome, read_chain},
 };
 use crate::setup::{
@@ -89,8 +89,13 @@ impl Dealing {
                 _ => RecoveryError::Refused(dir.to_owned(), error),
             }
         })?;
+        let files = consent.sources(&files);
+        let files = files.map_err(|error| RecoveryError::Refused(dir.to_owned(), error.into()))?;
         let (node, roster_file) = find_berth(home, &consent, &files)?;
-        let old = from.iter().map(|path| OldHome::open(path)).collect::<Result<Vec<_>, _>>()?;
+        if !offered::is_among(home, &files)? {
+            return Err(RecoveryError::OtherOffer(home.to_owned()));
+        }
+        let old = OldHome::open_all(from, &mut warn)?;
         for old in &old {
             // Retiring a node of the new roster would cost the recovered keys a share.
             if consent.cluster().roster().node_by_identity(&old.identity.public()).is_some() {
@@ -110,7 +115,7 @@ impl Dealing {
                 ));
             }
         }
-        // No signature covers the plan's postings, so the disks' own count too.
+        // The plan may rest on older disks than these, so their own postings count too.
         let mut on_disks = Remains::default();
         for old in &old {
             disk::add_postings(&old.store, &mut on_disks);

@@ -8,7 +8,7 @@ use crate::{
     records::{self, tag},
 };
 use quorate_board::{
-    Posting,
+    Notice, Posting,
     lasting::{self, Lasting},
     sheet::Stored,
 };
@@ -108,14 +108,12 @@ fn add_orders(store: &dyn Store, cluster: &Cluster, remains: &mut Remains) -> Ve
             continue;
         }
         remains.add(&signed);
-        if Acknowledged::is_wanted(&order) {
-            held.extend(answers::holds(store, &hash).ok().map(|holds| (hash, holds)));
-        }
+        held.extend(answers::holds(store, &hash).ok().map(|holds| (hash, holds)));
     }
     held
 }
 
-/// Adds the postings that restrict or last, and returns those that have passed their cooling-off.
+/// Adds the postings that restrict, last or wait, and returns those that have passed their cooling-off.
 pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Hash, Holds)> {
     let marks = Counts::load(store, Duration::ZERO).map(|counts| counts.marks).unwrap_or_default();
     let mut passed = Vec::new();
@@ -125,7 +123,7 @@ pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Has
             let has_passed = marks.get(&signed.hash()) == Some(&Mark::Passed);
             passed.extend(has_passed.then(|| (signed.hash(), Holds::Whole)));
             remains.add(&Lasting { signed, has_passed });
-        } else if lasting::acts_alone(&notice) {
+        } else if lasting::acts_alone(&notice) || matches!(notice, Notice::Announcement(_)) {
             remains.add(&signed);
         }
     }

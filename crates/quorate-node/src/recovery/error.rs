@@ -112,6 +112,12 @@ pub enum RecoveryError {
          whom you know for them, and type them here or pass --consent"
     )]
     NoConsent,
+    /// The plan has the new node, but not all that it has offered.
+    #[error(
+        "nothing was dealt: the plan lacks a part of the offer that {0} has written. Have the operators \
+         plan again, with new offers"
+    )]
+    OtherOffer(PathBuf),
 }
 
 impl RecoveryError {

@@ -2,16 +2,23 @@
 
 use super::{RecoveryError, disk, paths};
 use crate::setup::{
-    config::Config,
+    config::{self, Config},
     enrol::{self, MAX_ROSTER},
     home,
     kek::{self, KekError, Membership},
+    succession::FORMER,
 };
 use quorate_crypto::IdentityKey;
 use quorate_recovery::Share;
 use quorate_store::{Kek, Limits, Opening, SalvagedStore, SledStore, Store, StoreError};
 use quorate_types::{Cluster, NodeEntry, NodeIndex, RosterChain, cluster_bundle};
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// Begins the name of the folder in which a guided recovery keeps the old home.
+pub const BEFORE_RECOVERY: &str = "before-recovery-";
 
 /// What an old home holds.
 #[derive(Clone, Debug)]
@@ -39,6 +46,29 @@ pub(super) struct OldHome {
 }
 
 impl OldHome {
+    /// Opens the named homes, and after them those that renewals and recoveries have left inside them.
+    /// `warn` gets each inner home that cannot be read.
+    pub(super) fn open_all(
+        paths: &[PathBuf],
+        mut warn: impl FnMut(String),
+    ) -> Result<Vec<Self>, RecoveryError> {
+        let mut homes = paths.iter().map(|path| Self::open(path)).collect::<Result<Vec<_>, _>>()?;
+        let mut seen: Vec<_> = paths.iter().map(|path| path.canonicalize().ok()).collect();
+        for path in paths.iter().flat_map(|path| inner_homes(path)) {
+            let real = path.canonicalize().ok();
+            if !seen.contains(&real) {
+                seen.push(real);
+                match Self::open(&path) {
+                    Ok(home) => homes.push(home),
+                    Err(error) => {
+                        warn(format!("{path:?} may hold shares, and is left out: {error}"))
+                    }
+                }
+            }
+        }
+        Ok(homes)
+    }
+
     /// Opens a home without changing it, whatever its node's state.
     pub(super) fn open(path: &Path) -> Result<Self, RecoveryError> {
         let config = paths::load_config(path)?;
@@ -104,6 +134,23 @@ impl OldHome {
         }
         kek::mark(&self.config.identity, &self.identity, &self.kek, Membership::Retired)
     }
+}
+
+/// Finds the earlier homes inside a home. It follows no link, which could lead to any other node.
+fn inner_homes(home: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(home).into_iter().flatten().flatten() {
+        let (name, path) = (entry.file_name(), entry.path());
+        if (name == FORMER || name.to_string_lossy().starts_with(BEFORE_RECOVERY))
+            && entry.file_type().is_ok_and(|kind| kind.is_dir())
+            && path.join(config::FILE).exists()
+        {
+            found.extend(inner_homes(&path));
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
 }
 
 /// Returns the chain in a roster file or a bundle, if that is intact.

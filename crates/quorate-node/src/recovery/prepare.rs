@@ -1,6 +1,6 @@
 //! Makes the home of a node's successor, and the offer from which operators plan a recovery.
 
-use super::{DiskSummary, RecoveryError, disk, old_home::OldHome, paths};
+use super::{DiskSummary, RecoveryError, disk, offered, old_home::OldHome, paths};
 use crate::setup::{
     config::{self, Config, KekSource},
     enrol::{EnrolError, MAX_ROSTER},
@@ -9,7 +9,7 @@ use crate::setup::{
     kek::{self, Membership},
     receiving, restrictions,
 };
-use quorate_recovery::{Berth, Remains, SignedBerth};
+use quorate_recovery::{Berth, Manifest, Remains, SignedBerth};
 use quorate_types::{
     Endpoint, Format, Hash, Jurisdiction, NodeCard, NodeEntry, NodeIndex, PartyName, ProviderName,
     armor::{self, Title},
@@ -55,7 +55,7 @@ pub struct NewHome {
 pub struct Offer {
     /// The new node.
     pub node: Option<NodeEntry>,
-    /// The code of its berth, which each operator enters before signing.
+    /// The code of the whole offer, which each operator enters before signing.
     pub code: Option<Hash>,
     /// The old homes.
     pub disks: Vec<DiskSummary>,
@@ -77,9 +77,9 @@ pub fn prepare(
         return Err(RecoveryError::Nothing);
     }
     check_replaceable(out)?;
-    let old = from.iter().map(|path| OldHome::open(path)).collect::<Result<Vec<_>, _>>()?;
     let mut offer = Offer { node: None, code: None, disks: Vec::new(), warnings: Vec::new() };
-    let mut remains = Remains::default();
+    let old = OldHome::open_all(from, |warning| offer.warnings.push(warning))?;
+    let (mut remains, mut subject) = (Remains::default(), Hash::default());
     if let Some(folder) = out.parent() {
         fs::create_dir_all(folder).map_err(HomeError::io("create", folder))?;
     }
@@ -92,7 +92,7 @@ pub fn prepare(
         }
         let berth = berth(new, &old)?;
         offer.node = Some(berth.body().entry.clone());
-        offer.code = Some(berth.body().code());
+        subject = berth.body().code();
         remains.add(&berth);
     }
     for old in &old {
@@ -104,6 +104,10 @@ pub fn prepare(
         remains.append(listed);
         offer.disks.push(old.summary(shares.len()));
     }
+    let manifest = Manifest::new(subject, &remains);
+    new.iter().try_for_each(|new| offered::note(&new.home, &manifest))?;
+    offer.code = Some(manifest.code());
+    remains.add(&manifest);
     home::replace(out, &remains.to_volume(), 0o644)?;
     Ok(offer)
 }

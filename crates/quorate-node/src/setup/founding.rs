@@ -1,6 +1,11 @@
 //! Lets a node start before its cluster exists. The node waits for the cluster's bundle, which must
 //! be signed by the *founders*: the operators that its administrator named.
 
+mod invited;
+
+#[doc(hidden)]
+pub use invited::expect_roster;
+
 use super::{
     config::Config,
     enrol::{self, EnrolError, MAX_ROSTER},
@@ -27,6 +32,7 @@ pub fn name_founders(home: &Path, founders: &[PublicKey]) -> Result<(), HomeErro
 /// If the file is damaged, lacks a founder's signature or belongs to another cluster, the node logs
 /// the reason and keeps waiting for a correct one.
 pub(crate) async fn wait_for_cluster(home: &Path, config: &mut Config) -> Result<(), EnrolError> {
+    Box::pin(invited::wait_for_roster(home, config)).await?;
     let named = home.join(cluster_bundle::FOUNDERS);
     if !named.exists() {
         return Ok(());

@@ -63,12 +63,14 @@ pub async fn await_own_freezes(config: &Config, freezes: &[OwnFreeze]) -> Result
     // The connection proves the node, and no posting has this hash.
     let only = Some(Hash::default());
     let call = Call::List(Query { nonce: [0; 32], section: Section::Freezes, only, viewer: None });
-    let expected = OwnFreezes(freezes.to_vec()).to_bytes();
+    let expected = Ok(OwnFreezes(freezes.to_vec()));
     for _ in 0..PROBE_TIMEOUT.div_duration_f64(OWN_FREEZE_POLL) as u32 {
         let request = BoardRequest { node: 0, call: call.to_bytes() };
         let response = node.call(Deadline::after(PROBE_TIMEOUT).request(request)?).await;
         let reply = Reply::from_bytes(&response.map_err(Fault::from)?.into_inner().reply);
-        if matches!(reply, Ok(Reply::Listing(listing)) if listing.body.annex == expected) {
+        if let Ok(Reply::Listing(listing)) = reply
+            && OwnFreezes::from_annex(&listing.body.annex) == expected
+        {
             return Ok(true);
         }
         tokio::time::sleep(OWN_FREEZE_POLL).await;

@@ -23,7 +23,7 @@ use quorate_crypto::{IdentityKey, PublicKey, envelope::Cost};
 use quorate_host::durable;
 use quorate_store::{Kek, Limits, Opening, SledStore};
 use quorate_types::{
-    Cluster, NodeCard, NodeEntry, RosterChain,
+    Cluster, Millis, NodeCard, NodeEntry, RosterChain,
     armor::{self, Title},
     cluster_bundle,
 };
@@ -33,7 +33,7 @@ use std::{
     fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 pub(crate) const IDENTITY: &str = "identity.key";
@@ -84,6 +84,10 @@ impl Succession {
         kek::mark(&self.next(IDENTITY), &identity, &kek, Membership::New)?;
         let card = NodeCard::sign(NodeEntry { identity: identity.public(), ..entry }, &identity);
         home::replace(&self.next(CARD), armor::write(Title::NODE, &card).as_bytes(), 0o644)?;
+        // Halts are compared with this time, and a file system can have a clock of its own.
+        let path = self.next(CARD);
+        let dated = fs::File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
+        dated.map_err(HomeError::io("date", &path))?;
         Ok(card)
     }
 
@@ -338,6 +342,14 @@ impl Succession {
         let real = |folder: &Path| fs::canonicalize(folder.join(".")).ok();
         path.parent().and_then(real).is_some_and(|parent| Some(parent) == real(&self.home))
     }
+}
+
+/// Returns the next identity in a home, with the time at which it was made.
+#[must_use]
+pub fn next_identity(home: &Path) -> Option<(PublicKey, Millis)> {
+    let card = home.join("next").join(CARD);
+    let made = fs::metadata(&card).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some((read_card(&card)?.entry.identity, Millis(made.as_millis().try_into().ok()?)))
 }
 
 /// Adds the rosters with which the home was last renewed. The configured file may be read-only, and

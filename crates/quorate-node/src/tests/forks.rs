@@ -300,14 +300,55 @@ fn prepare(world: &Forked, node: usize, order: &SignedOrder, number: u64) -> Out
     results.remove(0).outcome.unwrap()
 }
 
-/// An order for the key with a nonce of its own.
+/// An order for the key with a nonce and a client of its own, so that it repeats no other.
 fn create(world: &Forked, nonce: u8, first_number: u64, predecessor: Hash) -> SignedOrder {
     let signed = world.0.create(KEY, 1, predecessor);
     let mut order = Order::from_bytes(&signed.0.body).unwrap();
     order.nonce = [nonce; 32];
     let Action::CreateKey(create) = &mut order.action else { unreachable!() };
     create.first_number = first_number;
+    create.grants.truncate(1);
+    create.grants[0].client = public(60 + nonce);
     world.0.signed(order, &[101, 103])
+}
+
+/// Returns the same order with another nonce.
+fn repeated(world: &Forked, order: &SignedOrder) -> SignedOrder {
+    let order = Order::from_bytes(&order.0.body).unwrap();
+    world.0.signed(Order { nonce: [99; 32], ..order }, &[101, 103])
+}
+
+/// Delivers an order as a catch-up does, and returns the key's head and the number of forks.
+fn catch_up(world: &Forked, order: &SignedOrder, is_vouched: bool) -> (Hash, usize) {
+    let core = &world.0.nodes[0].core;
+    if is_vouched {
+        core.authority.vouched.note_own(world.hash(order), world.0.cluster.roster_hash());
+    }
+    let request = quorate_rpc::v1::FollowChainRequest { orders: vec![order.to_bytes()] };
+    orders::chains::follow(&core.orders, &request).unwrap();
+    let forks = orders::forks::report(&core.local).unwrap();
+    (orders::heads(&core.local, KEY).unwrap().1, forks.0.len())
+}
+
+#[test]
+fn unfinished_creation_yields_only_to_a_vouched_retry() {
+    let world = Forked(World::empty());
+    let first = create(&world, 1, 1, Hash::default());
+    let retry = repeated(&world, &first);
+    world.submit(0, &first).unwrap();
+    assert_eq!(catch_up(&world, &retry, false), (world.hash(&first), 0));
+    assert_eq!(catch_up(&world, &retry, true), (world.hash(&retry), 0));
+    assert_eq!(world.kind(0, &first), FaultKind::AlreadyExists);
+    let rival = create(&world, 2, 1, Hash::default());
+    assert_eq!(catch_up(&world, &rival, true), (world.hash(&retry), 1));
+}
+
+#[test]
+fn finished_creation_yields_to_no_retry() {
+    let world = Forked(World::empty());
+    let first = world.0.create(KEY, 1, Hash::default());
+    world.0.give_birth(&first);
+    assert_eq!(catch_up(&world, &repeated(&world, &first), true), (world.hash(&first), 1));
 }
 
 /// A ceremony's step brings orders past `submit`: it must not be a way around the block.

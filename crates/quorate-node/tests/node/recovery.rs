@@ -6,7 +6,7 @@ use quorate_node::{
     recovery::{Dealing, NewHome, RecoveryError, prepare},
 };
 use quorate_recovery::{
-    Authored, Call, Choices, Finish, Parcel, Plan, Pool, Remains, Reply, identifier,
+    Authored, Call, Choices, Finish, Manifest, Parcel, Plan, Pool, Remains, Reply, identifier,
 };
 use quorate_rpc::v1::{RecoveryRequest, recovery_client::RecoveryClient};
 use quorate_types::{Format, Millis};
@@ -40,8 +40,13 @@ fn offer(laid: &Laid, i: usize) -> Result<Vec<u8>, RecoveryError> {
 
 /// Writes a signed plan of all three offers into a folder.
 fn plan(laid: &Laid) -> (PathBuf, Plan, Remains) {
+    plan_from(laid, |_| ())
+}
+
+fn plan_from(laid: &Laid, carry: impl FnOnce(&mut Remains)) -> (PathBuf, Plan, Remains) {
     let mut files = Remains::default();
     (1..=3).for_each(|i| assert_eq!(files.add_volume(&offer(laid, i).unwrap()), None));
+    carry(&mut files);
     let plan = Plan::write(&laid.cluster, &mut files, Choices::new(now(), [8; 32])).unwrap();
     files.add(&plan.sign(&key(101)));
     let dir = laid.dir.path().join("recovery");
@@ -131,4 +136,31 @@ async fn finish_removes_the_receiving_key() {
     assert_eq!(call(&node, 120, finish).await.unwrap(), Reply::Done);
     assert!(!home.join("receiving.key").exists());
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deal_refuses_a_plan_without_its_offer() {
+    let laid = stopped().await;
+    let (dir, ..) = plan_from(&laid, Remains::remove::<Manifest>);
+    let opened = open(&dir, &new_home(&laid, 1), &[laid.home(1)]);
+    assert!(matches!(opened, Err(RecoveryError::OtherOffer(_))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offers_have_the_homes_inside_a_home() {
+    let laid = stopped().await;
+    let (earlier, out) = (laid.home(1).join("before-recovery-1"), laid.dir.path().join("a.qvol"));
+    fs::rename(laid.home(2), &earlier).unwrap();
+    fs::rename(laid.home(3), earlier.join("former")).unwrap();
+    for from in [vec![laid.home(1)], vec![laid.home(1), earlier.clone()]] {
+        let disks = prepare(None, &from, &out).unwrap().disks;
+        assert!(disks.iter().map(|disk| (disk.node.index.get(), disk.shares)).eq([
+            (1, 1),
+            (2, 1),
+            (3, 1)
+        ]));
+    }
+    fs::remove_file(earlier.join("former/kek")).unwrap();
+    let offer = prepare(None, &[laid.home(1)], &out).unwrap();
+    assert!(offer.disks.len() == 2 && offer.warnings[0].contains("former"), "{offer:?}");
 }

@@ -21,7 +21,7 @@ pub struct Berth {
 }
 
 impl Berth {
-    /// Returns the hash by which people recognise the berth. They compare its first 16 digits.
+    /// Returns the hash of the berth alone. People compare one of [`super::Plan::codes`].
     #[must_use]
     pub fn code(&self) -> Hash {
         identifier(self)

@@ -33,6 +33,9 @@ pub struct Choices {
     pub danger_concentrated: bool,
     /// Confirms that the loss of one jurisdiction may make keys unusable, likewise.
     pub acknowledge_fragile: bool,
+    /// The IDs of the versions that keep a name or a number which several have had. A plan stores them
+    /// beside this format, and not in it.
+    pub chosen: Vec<u64>,
 }
 
 impl Choices {
@@ -49,6 +52,7 @@ impl Choices {
             accept_lost_seal: false,
             danger_concentrated: false,
             acknowledge_fragile: false,
+            chosen: Vec::new(),
         }
     }
 }
@@ -76,6 +80,7 @@ impl Part for Choices {
             accept_lost_seal: r.bool("accept_lost_seal")?,
             danger_concentrated: r.bool("danger_concentrated")?,
             acknowledge_fragile: r.bool("acknowledge_fragile")?,
+            chosen: Vec::new(),
         })
     }
 }

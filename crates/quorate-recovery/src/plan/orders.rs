@@ -10,9 +10,11 @@ use crate::survey::{Survey, Version};
 use quorate_crypto::hash::{Label, hash32};
 use quorate_types::{
     Action, Disabled, EpochName, EpochPublic, Format, Hash, KeyName, Order, Reshare, Roster,
-    SetKeyState, VerifiedOrder,
+    SetKeyState, Terms, VerifiedOrder,
+    coalition::Ownership,
     order::{MAX_ORDER_LIFE, NUMBERS_PER_ORDER, check_rules, order_hash},
     roster::roster_hash,
+    sequel::check_placement,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,12 +84,19 @@ pub(super) struct Drafter<'a> {
     roster: &'a Roster,
     roster_hash: Hash,
     choices: &'a Choices,
+    /// False for an earlier release's plan, which gave its waivers to all keys and compared exact names.
+    has_basis: bool,
 }
 
 impl<'a> Drafter<'a> {
-    pub(super) fn new(survey: &'a Survey, roster: &'a Roster, choices: &'a Choices) -> Self {
+    pub(super) fn new(
+        survey: &'a Survey,
+        roster: &'a Roster,
+        choices: &'a Choices,
+        has_basis: bool,
+    ) -> Self {
         let roster_hash = roster_hash(survey.cluster().fingerprint(), &roster.to_bytes());
-        Self { survey, roster, roster_hash, choices }
+        Self { survey, roster, roster_hash, choices, has_basis }
     }
 
     pub(super) fn roster_hash(&self) -> Hash {
@@ -152,14 +161,24 @@ impl<'a> Drafter<'a> {
             let action = self.reshare(version, head, first_number).map_err(broken)?;
             let order = self.order(nonce, moves.last().map_or(head.order, hash), action);
             check_rules(&order, self.roster).map_err(|error| broken(error.to_string()))?;
+            self.check_placement(version, &order).map_err(broken)?;
             moves.push(order);
             first_number = first_number.saturating_add(NUMBERS_PER_ORDER);
         }
         Ok(moves)
     }
 
+    /// Holds a move to the rules for a new key, unless the version's own order broke them already.
+    fn check_placement(&self, version: &Version, order: &Order) -> Result<(), String> {
+        let before = self.survey.cluster().roster_at(version.order().roster_version);
+        let was_sound = before.is_some_and(|(at, _)| check_placement(&version.terms(), at).is_ok());
+        let terms = Terms::from_action(&order.action).filter(|_| self.has_basis && was_sound);
+        terms
+            .map_or(Ok(()), |terms| check_placement(&terms, self.roster).map_err(|e| e.to_string()))
+    }
+
     fn reshare(&self, version: &Version, head: &Head, first_number: u64) -> Result<Action, String> {
-        let (public, terms) = (version.newest().public(), version.newest().terms());
+        let (public, terms) = (version.newest().public(), version.terms());
         let committee = match version.seats() {
             Some(seats) => seats.successors(&self.roster.nodes)?,
             None => {
@@ -172,6 +191,10 @@ impl<'a> Drafter<'a> {
                 }
             }
         };
+        // Later orders inherit a waiver, so only the versions that need it get the plan's.
+        let owners = Ownership::from_roster(self.roster, &committee);
+        let is_concentrated = !self.has_basis || owners.concentrated().next().is_some();
+        let is_fragile = !self.has_basis || owners.fragile().next().is_some();
         Ok(Action::Reshare(Reshare {
             name: public.key.clone(),
             version: public.version,
@@ -185,8 +208,10 @@ impl<'a> Drafter<'a> {
             first_number,
             grace: 0,
             repeat: None,
-            danger_concentrated: terms.danger_concentrated || self.choices.danger_concentrated,
-            acknowledge_fragile: terms.acknowledge_fragile || self.choices.acknowledge_fragile,
+            danger_concentrated: terms.danger_concentrated
+                || self.choices.danger_concentrated && is_concentrated,
+            acknowledge_fragile: terms.acknowledge_fragile
+                || self.choices.acknowledge_fragile && is_fragile,
         }))
     }
 

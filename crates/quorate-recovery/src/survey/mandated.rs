@@ -5,6 +5,7 @@
 //! nodes have acknowledged it.
 
 use super::{Survey, proof::Evidence};
+use crate::reinstated::binding;
 use quorate_types::{
     Action, Grantee, GroupName, Hash, KeyName, SetAccess, VerifiedOrder,
     authority::{
@@ -56,7 +57,8 @@ impl Survey {
         let is_earlier = |o: &&VerifiedOrder| number(o).is_some_and(|number| number < revision);
         let theirs: Vec<_> =
             self.orders_of(name).filter(|o| !o.is_mandated()).filter(is_earlier).collect();
-        let newest = theirs.iter().max_by_key(|o| number(o)).map(|o| &o.order().action);
+        let newest = theirs.iter().max_by_key(|o| number(o)).map(|o| binding(o.order()));
+        let newest = newest.as_ref();
         Some(match (action, newest) {
             // The meet has all that either disables or demands.
             (Action::SetKeyState(_), Some(newest)) => meet(action, newest) != *action,

@@ -1,11 +1,15 @@
 //! Tells apart the keys that have had one name.
 //!
-//! Orders name a key, and a recovery frees the name of each key that it leaves out. So an order
+//! Orders name a key, and a new key can get the name of one that a recovery has left out. So an order
 //! belongs to the key that had the name under the order's roster.
 
-use super::{Survey, proof::Evidence};
-use quorate_types::{Cluster, KeyName, KeyVersion, Order, Roster, VerifiedOrder};
-use std::ops::RangeInclusive;
+use super::{Survey, VersionId, proof::Evidence};
+use crate::{marks::lost_name, plan::Fate};
+use quorate_types::{Cluster, Hash, KeyName, KeyVersion, Millis, Order, Roster, VerifiedOrder};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 /// Returns the version of the newest sealed roster, up to `version`, that keeps no node of the one
 /// before it; or 0. Only a recovery brings keys across such a change.
@@ -30,7 +34,26 @@ impl Survey {
     /// Returns whether a name belonged to another key under a roster version.
     #[must_use]
     pub fn was_namesake(&self, key: &KeyName, roster_version: u32) -> bool {
+        let tenure = self.tenures.get(key).and_then(|all| all.range(..=roster_version).next_back());
         self.lives.get(key).is_some_and(|life| !life.contains(&roster_version))
+            || tenure.is_some_and(|(_, is_own)| !is_own)
+    }
+
+    /// Returns the seal entries that reserve the names of lost keys, also those of earlier recoveries.
+    pub(crate) fn lost_names(
+        &self,
+        fates: &BTreeMap<VersionId, Fate>,
+        now: Millis,
+    ) -> BTreeSet<Hash> {
+        let ordered = self.orders().filter_map(|order| order.order().action.key());
+        let known: BTreeSet<&KeyName> = ordered.chain(&self.doubts.unbelieved_keys).collect();
+        let is_living = |key: &&KeyName| self.claimed_state(key).deletion.is_none_or(|at| at > now);
+        let mut entries = self.reserved.clone();
+        entries.extend(known.into_iter().filter(is_living).map(lost_name));
+        for ((key, _), _) in fates.iter().filter(|(_, fate)| **fate == Fate::Saved) {
+            entries.remove(&lost_name(key));
+        }
+        entries
     }
 
     pub(super) fn drop_orders_about_namesakes(&mut self) {

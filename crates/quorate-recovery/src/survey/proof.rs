@@ -74,6 +74,24 @@ impl Survey {
         can_tell.then(|| self.include_honest(self.tally.nodes(posting, Holds::Whole), None))
     }
 
+    /// Returns whether nodes have provably applied an order. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_applied(&self, order: &Hash) -> bool {
+        // A recovery seals a key's whole chain, also a reshare at its end that was only signed.
+        self.orders.get(order).is_some_and(|order| {
+            self.evidence(order) == Evidence::Proven
+                && (order.order().roster_version >= last_recovery(&self.cluster, u32::MAX)
+                    || self.is_acknowledged(order))
+        })
+    }
+
+    /// Returns whether `t` nodes state that they have applied this very order.
+    pub(super) fn is_acknowledged(&self, order: &VerifiedOrder) -> bool {
+        let hash = order.hash();
+        self.include_honest(self.tally.nodes(&hash, Holds::Whole), order.order().action.key())
+    }
+
     /// Weighs the evidence for every order.
     pub(super) fn weigh_orders(&mut self, is_sealed: impl Fn(&Hash) -> bool) {
         // Commands build an order on what the nodes report.
@@ -121,7 +139,7 @@ impl Survey {
     fn weigh(&self, order: &VerifiedOrder, is_followed: bool) -> Evidence {
         let (stated, hash) = (order.order(), order.hash());
         let key = stated.action.key();
-        if self.include_honest(self.tally.nodes(&hash, Holds::Whole), key) {
+        if self.is_acknowledged(order) {
             return Evidence::Proven;
         }
         let is_claimed = self.tally.nodes(&hash, Holds::Whole).next().is_some();

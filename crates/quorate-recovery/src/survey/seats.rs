@@ -30,7 +30,7 @@ impl Survey {
 impl Seats {
     /// Takes all epochs and then all moves, the newest first. An unfinished move has dealt seats too.
     fn new(version: &Version, mut moves: Vec<&Reshare>) -> Option<Self> {
-        let (birth, newest) = (version.birth().public(), &version.newest().public().committee);
+        let (birth, newest) = (version.birth().public(), version.terms().committee);
         let (mut united, mut contrary) = (newest.seating()?.clone(), Vec::new());
         let mut epochs: Vec<_> = version.sources().values().map(|source| &source.public).collect();
         epochs.sort_by_key(|public| Reverse(public.epoch));

@@ -1,6 +1,7 @@
 //! Computes each key's state and access, and each group, as a node would that got all orders late.
 
 use super::{Survey, VersionId, proof::Evidence};
+use crate::reinstated::binding;
 use quorate_types::{
     Action, Disabled, Grantee, Hash, KeyName, Millis, Revised, SetAccess, SetGroup, SetKeyState,
     VerifiedOrder,
@@ -52,6 +53,34 @@ impl Survey {
         let known = known.map(|order| (order, self.is_carried(order)));
         let initial = self.initial(&Revised::KeyState(key.clone()));
         into_state(key, Some(&replay(known.chain(whole), &initial).0.allowed(&initial)))
+    }
+
+    /// Returns the last version of a key that operators themselves keep disabled, or 0; `None` if they
+    /// disable the whole key. `further` are later finds about its state. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_disabled_by_operators(
+        &self,
+        key: &KeyName,
+        further: &[&VerifiedOrder],
+    ) -> Option<u16> {
+        let known = || self.orders_of(key).filter(|order| order.key_state().is_some());
+        let initial = self.initial(&Revised::KeyState(key.clone()));
+        let (value, whole) = replay(known().map(|order| (order, self.is_carried(order))), &initial);
+        let newest = known().filter(|o| !o.is_mandated() && whole.contains(&o.hash()));
+        let newest = newest.map(revision).max().unwrap_or(0);
+        let acting = known().filter(|order| {
+            revision(order) >= newest || value.narrowing.iter().any(|l| l.hash == order.hash())
+        });
+        let mut last = 0;
+        for order in acting.chain(further.iter().copied()).filter(|order| !order.is_mandated()) {
+            let state = into_state(key, Some(&binding(order.order())));
+            let (Disabled::Versions(versions), None) = (state.disabled, state.deletion) else {
+                return None;
+            };
+            last = versions.iter().map(|version| version.get()).fold(last, u32::max);
+        }
+        u16::try_from(last).ok()
     }
 
     /// Returns the time at which a version's deletion was due, if it stays out for that.

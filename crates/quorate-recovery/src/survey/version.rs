@@ -4,7 +4,8 @@ use super::seats::Seats;
 use crate::parcel::{Agreement, Piece, SetDigests, epoch_id, same_seats};
 use quorate_crypto::sharing::Commitments;
 use quorate_types::{
-    Committee, EpochPublic, Hash, KeyName, KeyVersion, NodeIndex, VerifiedEpoch, VerifiedKey,
+    Committee, EpochPublic, Hash, KeyName, KeyVersion, NodeIndex, Order, Terms, VerifiedEpoch,
+    VerifiedKey,
 };
 use std::{
     cmp::Reverse,
@@ -19,6 +20,8 @@ pub type VersionId = (KeyName, KeyVersion);
 pub struct Version {
     birth: VerifiedKey,
     pub(super) newest: VerifiedEpoch,
+    /// The newest applied reshare after that epoch.
+    pub(super) unfinished: Option<Order>,
     pub(super) sources: BTreeMap<Hash, Source>,
     /// For a hybrid version, all who have held a seat.
     pub(super) seats: Option<Seats>,
@@ -27,7 +30,13 @@ pub struct Version {
 impl Version {
     pub(super) fn new(birth: VerifiedKey) -> Self {
         let first = (epoch_id(birth.public()), Source::new(birth.public().clone()));
-        Self { newest: birth.epoch().clone(), birth, sources: [first].into(), seats: None }
+        Self {
+            newest: birth.epoch().clone(),
+            unfinished: None,
+            birth,
+            sources: [first].into(),
+            seats: None,
+        }
     }
 
     pub(crate) fn seats(&self) -> Option<&Seats> {
@@ -46,6 +55,17 @@ impl Version {
         &self.newest
     }
 
+    /// Returns the newest applied order about its committee.
+    pub(crate) fn order(&self) -> &Order {
+        self.unfinished.as_ref().unwrap_or_else(|| self.newest.order().order())
+    }
+
+    /// Returns the terms of that order, whether its ceremony has finished or not.
+    pub(crate) fn terms(&self) -> Terms<'_> {
+        let later = self.unfinished.as_ref().and_then(|order| Terms::from_action(&order.action));
+        later.unwrap_or_else(|| self.newest.terms())
+    }
+
     /// Returns its known epochs, by [`epoch_id`].
     #[must_use]
     pub fn sources(&self) -> &BTreeMap<Hash, Source> {
@@ -60,7 +80,7 @@ impl Version {
         })
     }
 
-    /// Returns the committee that a recovery repeats: the newest one, unless the epoch that is saved has a
+    /// Returns the committee that a recovery repeats: the ordered one, unless the epoch that is saved has a
     /// higher threshold. Dealers do not lower theirs. Disks decide if they suffice, since nobody knows
     /// whether the custodians still have their seeds.
     ///
@@ -73,7 +93,7 @@ impl Version {
     /// As [`Self::committee`], for a roster of so many nodes. An RSA key's epoch with more seats is
     /// the last choice, because it cannot come back.
     pub(crate) fn committee_among(&self, nodes: usize) -> &Committee {
-        let newest = &self.newest.public().committee;
+        let newest = self.terms().committee;
         let saved = self.sources.values().filter(|source| source.spare() >= 0);
         if newest.layer().is_some() {
             let surest = saved.min_by_key(|source| {

@@ -20,9 +20,42 @@ fn samples() -> Vec<Sample> {
     let mut world = World::new();
     let (payroll, generation) = (world.create_held("payroll"), world.order_backups(1));
     world.back_up(&generation, &[1, 2, 3], &[&payroll]);
-    let ordered = world.recover();
-    [backup_samples(&world, &generation, &payroll), plan_samples(&ordered), run_samples(&ordered)]
-        .concat()
+    let ordered = released_plan(&world);
+    let backups = backup_samples(&world, &generation, &payroll);
+    [backups, plan_samples(&ordered), run_samples(&ordered), basis_samples(&world)].concat()
+}
+
+/// Signs the plan that release 0.1.2 wrote for this world. It has no basis.
+fn released_plan(world: &World) -> Ordered {
+    let (mut files, mut pinned) = (world.files.clone(), Volume::default());
+    for text in
+        [include_str!("../snapshots/draft.hex"), include_str!("../snapshots/order-move.hex")]
+    {
+        pinned.push_frame(&hex::decode(text.replace('\n', "")).unwrap());
+    }
+    files.add_volume(&pinned.finish());
+    files.add(&choices());
+    (1..=5).for_each(|node| files.add(&berth(node, 10 + node)));
+    let plan = Plan::read(&world.cluster, &files).unwrap();
+    files.add_seal(plan.seal());
+    [101, 102].into_iter().for_each(|operator| files.add(&plan.sign(&key(operator))));
+    let ordered = Ordered::new(&world.cluster, files, NOW);
+    assert_eq!(
+        ordered.consent.sources(&ordered.files).unwrap().to_volume(),
+        ordered.files.to_volume()
+    );
+    ordered
+}
+
+/// The seal has the hash of the basis, and the mark of a lost name.
+fn basis_samples(world: &World) -> Vec<Sample> {
+    let mut world = world.clone();
+    world.create("lost");
+    let (plan, _) = world.plan(choices()).unwrap();
+    vec![
+        sample("manifest", &Manifest::new(Hash([4; 32]), &world.files)),
+        sample("seal-marks", &SealPart::from_seal(plan.seal()).last().unwrap()),
+    ]
 }
 
 fn backup_samples(world: &World, generation: &Generation, payroll: &Epoch) -> Vec<Sample> {

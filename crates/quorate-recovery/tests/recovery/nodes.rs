@@ -99,7 +99,8 @@ impl<'a> Nodes<'a> {
         let share = |node: &Node<'_>| self.share(node.index.get() as u8, id).unwrap().secret;
         let shares: Vec<_> = honest.map(|node| (node.index, share(node))).collect();
         let commitments = epoch.public().decode_commitments().unwrap();
-        let keys = shares.windows(3).map(|shares| reconstruct(&commitments, shares).unwrap());
+        let t = epoch.public().committee.threshold().as_usize();
+        let keys = shares.windows(t).map(|shares| reconstruct(&commitments, shares).unwrap());
         keys.collect::<Vec<_>>().remove(0)
     }
 

@@ -4,7 +4,7 @@
 //! versions and only until TCP connects.
 
 use super::{cause, proxy::Proxy};
-use crate::names;
+use crate::reach::Route;
 use http::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_rustls::HttpsConnector;
@@ -21,7 +21,7 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::{net::TcpStream, sync::Notify, task::JoinSet};
+use tokio::{net::TcpStream, sync::Notify};
 use tower::{BoxError, Service, service_fn};
 
 /// A server or a proxy.
@@ -94,40 +94,12 @@ impl Service<Uri> for Connector {
 
 impl Connector {
     async fn dial(self) -> Result<Link, String> {
-        let (host, port) = (self.server.host(), self.server.port);
-        let attempt = |addresses: Vec<SocketAddr>| self.race(addresses);
-        let unresolved = |error: io::Error| error.to_string();
-        if self.server.tls.is_some() {
-            return names::OUTSIDE.connect(host, port, attempt, unresolved).await;
-        }
-        // Nothing would show that an old address is somebody else's by now.
-        let addresses = names::OUTSIDE.resolve(host, port).await.map_err(unresolved)?;
-        attempt(addresses).await
-    }
-
-    /// Returns the first connection that is ready. The next address is tried when one fails or is
-    /// slow (RFC 8305, section 5), so one that drops packets does not use up the time limit.
-    async fn race(&self, mut addresses: Vec<SocketAddr>) -> Result<Link, String> {
-        self.resolved.notify_one();
-        let first = self.rotation % addresses.len().max(1);
-        addresses.rotate_left(first);
-        let mut waiting = addresses.into_iter();
-        let mut attempts = JoinSet::new();
-        let mut failure = "the host has no address".to_owned();
-        loop {
-            if let Some(address) = waiting.next() {
-                attempts.spawn(self.server.open(address));
-            }
-            tokio::select! {
-                ended = attempts.join_next() => match ended {
-                    None => return Err(failure),
-                    Some(Ok(Ok(link))) => return Ok(link),
-                    Some(Ok(Err(error))) => failure = error,
-                    Some(Err(error)) => failure = error.to_string(),
-                },
-                () = tokio::time::sleep(ATTEMPT_DELAY), if !waiting.as_slice().is_empty() => {}
-            }
-        }
+        let server = &self.server;
+        // The call's own limit covers the connection.
+        let mut route = Route::new(server.host(), server.port, server.tls.is_some(), Duration::MAX);
+        (route.rotation, route.resolved) = (self.rotation, Some(&*self.resolved));
+        let link = route.connect(|address, _| server.open(address), |_| 0).await;
+        link.map_err(|error| error.to_string())
     }
 }
 
@@ -198,35 +170,5 @@ impl Write for Link {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-}
-
-/// The head start of one address before the next, as RFC 8305 recommends.
-const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use rustls::{RootCertStore, crypto::aws_lc_rs};
-    use tokio::{io::AsyncWriteExt, net::TcpListener};
-
-    #[tokio::test]
-    async fn silent_address_does_not_hide_the_next() {
-        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let second = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_root_certificates(RootCertStore::empty())
-            .with_no_client_auth();
-        let uri = Uri::from_static("https://localhost");
-        let server = Server { uri, port: 443, tls: Some(Arc::new(config)) };
-        let connector = Connector { server, proxy: None, rotation: 0, resolved: Arc::default() };
-        let addresses = vec![silent.local_addr().unwrap(), second.local_addr().unwrap()];
-        // The first listener never answers the handshake.
-        tokio::select! {
-            _ = connector.race(addresses) => panic!("no handshake can have ended"),
-            accepted = second.accept() => accepted.unwrap().0.shutdown().await.unwrap(),
-        }
     }
 }

@@ -24,6 +24,20 @@ use std::{
 /// [`WebError::Roots`].
 #[doc(hidden)]
 pub fn client_tls(ca_file: Option<&Path>) -> Result<ClientConfig, WebError> {
+    settings(ca_file, true)
+}
+
+/// As [`client_tls`], but accepts every certificate of these authorities, whichever host it names.
+/// Not a stable interface.
+///
+/// # Errors
+/// [`WebError::Roots`].
+#[doc(hidden)]
+pub fn danger_client_tls_for_any_name(ca_file: &Path) -> Result<ClientConfig, WebError> {
+    settings(Some(ca_file), false)
+}
+
+fn settings(ca_file: Option<&Path>, checks_name: bool) -> Result<ClientConfig, WebError> {
     // The first that applies: the given file, OpenSSL's variable, the system's bundle.
     let path = (ca_file.map(Path::to_owned))
         .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from))
@@ -42,7 +56,7 @@ pub fn client_tls(ca_file: Option<&Path>) -> Result<ClientConfig, WebError> {
     }
     let provider = Arc::new(aws_lc_rs::default_provider());
     let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-    let verifier = Trust { chains: chains.build().map_err(broken)?, listed };
+    let verifier = Trust { chains: chains.build().map_err(broken)?, listed, checks_name };
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(broken)?
@@ -59,6 +73,7 @@ pub fn client_tls(ca_file: Option<&Path>) -> Result<ClientConfig, WebError> {
 struct Trust {
     chains: Arc<WebPkiServerVerifier>,
     listed: Vec<CertificateDer<'static>>,
+    checks_name: bool,
 }
 
 impl ServerCertVerifier for Trust {
@@ -71,12 +86,22 @@ impl ServerCertVerifier for Trust {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let is_listed = || self.listed.iter().any(|listed| listed[..] == certificate[..]);
-        match self.chains.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-            Err(Error::InvalidCertificate(error)) if is_excusable(&error) && is_listed() => {
-                check_name(certificate, name).map(|()| ServerCertVerified::assertion())
-            }
-            Err(Error::InvalidCertificate(error)) if is_authority(&error) => {
-                Err(CertificateError::UnknownIssuer.into())
+        let verdict =
+            match self.chains.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+                Err(Error::InvalidCertificate(error)) if is_excusable(&error) && is_listed() => {
+                    check_name(certificate, name).map(|()| ServerCertVerified::assertion())
+                }
+                Err(Error::InvalidCertificate(error)) if is_authority(&error) => {
+                    Err(CertificateError::UnknownIssuer.into())
+                }
+                verdict => verdict,
+            };
+        match verdict {
+            // The name is checked last, so the certificate has passed all other checks.
+            Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }))
+                if !self.checks_name =>
+            {
+                Ok(ServerCertVerified::assertion())
             }
             verdict => verdict,
         }

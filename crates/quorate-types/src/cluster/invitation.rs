@@ -1,6 +1,9 @@
 //! Invitations, and the codes by which people confirm what has come through a relay
 //! (`docs/protocol/relay.md`). Not a stable interface.
 
+mod pasted;
+
+pub use self::pasted::join_arguments;
 use crate::{
     encoding::codec::{CodecError, Format, Part, Reader, Writer},
     ids::{Endpoint, Jurisdiction, Millis, NodeIndex, PartyName, ProviderName},
@@ -38,6 +41,8 @@ pub enum Occasion {
     Renewal,
     /// New nodes for the keys of lost ones.
     Recovery,
+    /// A new machine in the place of a lost node.
+    Replacement,
 }
 
 /// An invited party, as the host describes it.
@@ -91,19 +96,12 @@ impl Invitation {
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&bytes[..], &check(&bytes)].concat()))
     }
 
-    /// Reads an invitation, also one that a mail program has wrapped.
+    /// Reads an invitation, also one that a mail or chat program has wrapped, quoted or decorated.
     ///
     /// # Errors
     /// Fails if the text is no whole invitation, or the invitation has expired at `now`.
     pub fn from_text(text: &str, now: Millis) -> Result<Self, String> {
-        let word: String = text.split_whitespace().collect();
-        let digits =
-            word.strip_prefix(PREFIX).ok_or(format!("an invitation begins with {PREFIX}"))?;
-        let bytes = URL_SAFE_NO_PAD.decode(digits).unwrap_or_default();
-        let whole = bytes.split_last_chunk().filter(|(body, sum)| check(body) == **sum);
-        let (body, _) = whole.ok_or("the invitation is cut short or mistyped: copy it again")?;
-        let invitation =
-            Self::from_bytes(body).map_err(|error| format!("the invitation: {error}"))?;
+        let invitation = pasted::find(text)?;
         if now > invitation.until {
             let until = invitation.until;
             return Err(format!(
@@ -208,6 +206,7 @@ impl Part for Invitation {
             Occasion::Founding => 1,
             Occasion::Renewal => 2,
             Occasion::Recovery => 3,
+            Occasion::Replacement => 4,
         });
         self.guest.name().write(w);
         match &self.guest {
@@ -239,6 +238,7 @@ impl Part for Invitation {
             1 => Occasion::Founding,
             2 => Occasion::Renewal,
             3 => Occasion::Recovery,
+            4 => Occasion::Replacement,
             other => return Err(unknown("occasion", other)),
         };
         let name = Part::read(r)?;

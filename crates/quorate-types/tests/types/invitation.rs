@@ -3,7 +3,7 @@
 use crate::{fixtures::*, snapshots::pinned};
 use quorate_types::{
     Format,
-    invitation::{Guest, Invitation, Occasion, Site, code},
+    invitation::{Guest, Invitation, Occasion, Site, code, join_arguments},
 };
 
 fn for_guest(guest: Guest) -> Invitation {
@@ -29,6 +29,38 @@ fn each_cut_and_each_wrong_letter_is_noticed() {
         for bad in [text[..at].to_owned(), format!("{}{other}{}", &text[..at], &text[at + 1..])] {
             assert!(Invitation::from_text(&bad, NOW).unwrap_err().contains("mistyped"), "{at}");
         }
+    }
+}
+
+#[test]
+fn invitation_survives_mail_and_chat() {
+    let texts =
+        (0..).map(|n| for_guest(Guest::Operator(format!("o{n}").parse().unwrap())).to_text());
+    let text = texts.take(10_000).find(|text| text.contains("--")).unwrap();
+    let (head, tail) = text.split_at(72);
+    for pasted in [
+        format!("> > {head}\r\n> > {tail}\r\n> Regards, Alice"),
+        format!("o: quorate join \u{201c}{text}\u{201d}."),
+        format!("```\n{head}\u{200b}\u{ad}{tail}\n```"),
+        format!("{head}=\r\n{tail}=20"),
+        format!("&gt; {head}<br>&gt; {tail}"),
+        format!("{text}\n> {text}"),
+        text.replace('_', "\\_").replacen('q', "Q", 1),
+        text.replace("--", "\u{2014}"),
+        text.replace("--", "\u{2013}"),
+        text.replace('-', "\u{2013}"),
+    ] {
+        assert_eq!(Invitation::from_text(&pasted, NOW).expect(&pasted).to_text(), text);
+    }
+    let two = format!("{text}\n{}", invitation().to_text());
+    assert!(Invitation::from_text(&two, NOW).unwrap_err().contains("several"));
+
+    for at in [3, 72, text.find("--").unwrap()] {
+        let (head, tail) = text.split_at(at);
+        let line = ["quorate", "join", "--home", ".", ">", head, ">", tail, "--yes"];
+        let whole = format!("{head} > {tail}");
+        let expected = ["quorate", "join", "--home", ".", whole.as_str(), "--yes"];
+        assert_eq!(join_arguments(line.map(Into::into)), expected);
     }
 }
 

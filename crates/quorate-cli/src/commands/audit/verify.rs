@@ -157,7 +157,7 @@ fn sentence(roster: &Roster, finding: &LogFinding) -> String {
 fn remedy(finding: &LogFinding) -> String {
     match finding.problem {
         Problem::Convicted(_) | Problem::Shortened(_) => {
-            format!("quorate cluster replace {} --node-file FILE", finding.node)
+            format!("quorate cluster replace {} --invite", finding.node)
         }
         Problem::Entries { .. } | Problem::Archived(_) => {
             "ask its administrator, then quorate audit verify --acknowledge".into()

@@ -3,6 +3,7 @@
 mod canaries;
 mod invite;
 mod moves;
+pub(super) mod replace;
 mod signing;
 mod waits;
 
@@ -23,7 +24,11 @@ use quorate_client::{
     custody::Identities,
     renewal::{Awaits, Counts, Sequel, Upcoming},
 };
-use quorate_types::{NodeCard, NodeEntry, Roster, armor::Title};
+use quorate_types::{
+    NodeCard, NodeEntry, Roster,
+    armor::Title,
+    invitation::{Occasion, Site},
+};
 use std::path::PathBuf;
 use waits::told;
 
@@ -44,12 +49,15 @@ pub(crate) struct ClusterRenew {
     /// The code that the node's administrator has told you; every signer needs it
     #[arg(long)]
     pub(crate) code: Option<String>,
-    /// Begin even if a key has no spare share until it has moved, or no spare canary
-    #[arg(long, requires = "card")]
+    /// Go on even if a key has no spare share until it has moved, or no spare canary
+    #[arg(long)]
     pub(crate) accept_no_spare: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
+    /// Whether the command is `cluster replace`.
+    #[arg(skip)]
+    pub(crate) replacing: bool,
 }
 
 /// Begins, signs or continues a renewal. Without one, it names the node that is due.
@@ -58,29 +66,49 @@ pub(crate) async fn run(cx: &Context, args: &ClusterRenew) -> Result<Report, Fai
     let read = |file: &PathBuf| text_file::read_armored::<NodeCard>(Title::NODE, file);
     let (mut card, mut args) = (args.node_file.as_ref().map(read).transpose()?, args.clone());
     if let Some(index) = args.index.filter(|_| args.invite) {
-        let (arrived, code) = Box::pin(invite::card(cx, &operator, index)).await?;
+        let site = Site::from(&invite::node(&operator, index)?);
+        let inviting = invite::card(cx, &operator, site, Occasion::Renewal, true);
+        let (arrived, code) = Box::pin(inviting).await?;
         (card, args.code) = (Some(arrived), Some(code));
     }
-    let args = &args;
+    Box::pin(advance(cx, &operator, card, &args)).await
+}
+
+/// Takes all the steps that are possible now. A card that no roster has yet is proposed.
+async fn advance(
+    cx: &Context,
+    operator: &Operator,
+    card: Option<NodeCard>,
+    args: &ClusterRenew,
+) -> Result<Report, Failure> {
     if let Some(card) = &card {
         args.check_code(&card.entry)?;
     }
     let upcoming =
-        told(&operator, "reading the proposed rosters", operator.upcoming_renewals()).await?;
-    require_operator(&operator)?;
+        told(operator, "reading the proposed rosters", operator.upcoming_renewals()).await?;
+    require_operator(operator)?;
     let cluster = operator.cluster();
     // Each signer's command continues its renewal when it is repeated.
-    let is_in_roster = cluster.roster().nodes.iter().any(|node| args.has_code_of(node));
+    let is_named = |node: &NodeEntry| !args.replacing || args.index == Some(node.index.get());
+    let is_in_roster =
+        cluster.roster().nodes.iter().any(|node| is_named(node) && args.has_code_of(node));
+    let candidates = match args.replacing {
+        true => Box::pin(replace::among(operator, &upcoming)).await?,
+        false => upcoming.clone(),
+    };
     let is_meant = |next: &&Upcoming| {
         args.index.is_none_or(|index| index == next.node.index.get())
             && (args.code.is_none() || args.has_code_of(&next.node))
     };
-    let stopped = match (upcoming.iter().find(is_meant), card) {
-        (Some(next), _) => Box::pin(signing::join(&operator, next, args)).await?,
+    let stopped = match (candidates.iter().find(is_meant), card) {
+        (Some(next), _) => Box::pin(signing::join(operator, next, args)).await?,
         _ if is_in_roster => None,
         (None, Some(card)) => {
             refuse_second(&upcoming)?;
-            Box::pin(signing::propose(&operator, card, args)).await?
+            match args.replacing {
+                true => Box::pin(replace::propose(cx, operator, card, args)).await?,
+                false => Box::pin(signing::propose(operator, card, args)).await?,
+            }
         }
         (None, None) if args.code.is_some() => {
             let text = "no proposed renewal has this code and this node, so nothing is signed. \
@@ -92,11 +120,23 @@ pub(crate) async fn run(cx: &Context, args: &ClusterRenew) -> Result<Report, Fai
     };
     match stopped {
         Some(report) => Ok(report),
-        None => Box::pin(moves::finish(&operator, args)).await,
+        None => Box::pin(moves::finish(operator, args)).await,
     }
 }
 
 impl ClusterRenew {
+    fn noun(&self) -> &'static str {
+        if self.replacing { "replacement" } else { "renewal" }
+    }
+
+    /// Returns the command that continues. It has an index, since a replacement can change the name.
+    fn command(&self) -> String {
+        match self.index.filter(|_| self.replacing) {
+            Some(index) => format!("quorate cluster replace {index}"),
+            None => "quorate cluster renew".into(),
+        }
+    }
+
     fn has_code_of(&self, node: &NodeEntry) -> bool {
         self.code.as_ref().is_some_and(|code| is_code_of(code, &node.identity))
     }
@@ -169,11 +209,13 @@ fn papers(counts: &Counts) -> String {
 fn describe(sequel: &Sequel, awaiting: &Counts) -> Vec<String> {
     let mut lines = Vec::new();
     if !awaiting.is_empty() {
+        let except = if sequel.changes.is_empty() { "" } else { ", except as follows" };
         lines.push(format!(
-            "TO THE NODES OF THIS ROSTER, with thresholds and terms as they are: {}",
+            "TO THE NODES OF THIS ROSTER, with thresholds and terms as they are{except}: {}",
             papers(awaiting)
         ));
     }
+    lines.extend(sequel.changes.iter().cloned());
     lines.extend(stuck(sequel));
     lines
 }

@@ -23,7 +23,7 @@ use std::{
 use zeroize::Zeroizing;
 
 /// Erases the screen and the lines above it.
-const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
+pub(super) const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 
 #[derive(Debug, Args)]
 pub(crate) struct CustodianKeygen {
@@ -48,7 +48,7 @@ pub(super) fn run(args: &CustodianKeygen) -> Result<(), Failure> {
         let text = format!("{out} exists, and may be the card of another page: name a new file");
         return Err(Failure::usage(text));
     }
-    let card = new_card(&args.name, &args.jurisdiction)?;
+    let card = new_card(&args.name, &args.jurisdiction, |_| ())?;
     if !(stdin().is_terminal() && stdout().is_terminal()) {
         eprintln!("check the paper before you send the card: quorate custodian check --card {out}");
     }
@@ -62,11 +62,17 @@ pub(super) fn run(args: &CustodianKeygen) -> Result<(), Failure> {
 }
 
 /// Makes a seed, and returns its card once the page is printed, and on a terminal typed back.
-pub(super) fn new_card(name: &PartyName, place: &Jurisdiction) -> Result<CustodianCard, Failure> {
+/// `printed` runs between the two.
+pub(super) fn new_card(
+    name: &PartyName,
+    place: &Jurisdiction,
+    printed: impl FnOnce(&CustodianCard),
+) -> Result<CustodianCard, Failure> {
     let seed = generate();
     let card = seed.card(name.clone(), place.clone());
     // The page comes first: a card whose seed nobody has would make a backup that nobody opens.
     print(&page(&seed, &card))?;
+    printed(&card);
     if stdin().is_terminal() && stdout().is_terminal() {
         type_back(&seed)?;
     }

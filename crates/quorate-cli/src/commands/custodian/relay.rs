@@ -1,49 +1,20 @@
-//! A custodian's `quorate join`: a new seed for a founding, or a dealing for a recovery.
+//! A custodian's `quorate join` in a recovery.
 
 use super::{
     deal::{self, CustodianDeal},
-    keygen::new_card,
     seed::SeedSource,
 };
 use crate::{
-    commands::relay::{failed, flush},
+    commands::relay::{Join, failed, flush},
     error::Failure,
-    io::output::{Render, Report, print_line},
+    io::output::{Render, Report},
 };
 use quorate_rpc::room::{Letters, Room, topic};
-use quorate_types::{
-    Format, Jurisdiction, PartyName,
-    invitation::{Invitation, code},
-};
-use serde_json::json;
-use std::path::PathBuf;
-
-pub(crate) async fn begin(
-    invitation: &Invitation,
-    name: &PartyName,
-    place: &Jurisdiction,
-    room: &mut Room,
-) -> Result<Report, Failure> {
-    // Nobody should write down a seed for an invitation that no relay takes.
-    flush(room).await?;
-    eprintln!(
-        "Each run makes a new seed. If you have a page from an earlier run for this cluster, ask the founder first."
-    );
-    let card = new_card(name, place)?.to_bytes();
-    room.send(topic::CARD, card.clone());
-    print_line(format_args!(
-        "code {}: read it to every operator; never read them the seed",
-        code(&card)
-    ))?;
-    room.letter(invitation.host, topic::ROSTER).await.map_err(failed)?;
-    room.send(topic::DONE, []);
-    flush(room).await?;
-    Ok(Report::new("The operators have your card. Keep the page safe.", json!({ "done": true })))
-}
+use quorate_types::invitation::{Invitation, code};
 
 pub(crate) async fn deal(
     invitation: &Invitation,
-    paper: Option<PathBuf>,
+    join: &Join,
     room: &mut Room,
 ) -> Result<Report, Failure> {
     eprintln!("waiting until the operators have signed the recovery");
@@ -55,19 +26,20 @@ pub(crate) async fn deal(
     room.save_files(folder.path()).map_err(failed)?;
     let args = CustodianDeal {
         dir: folder.path().into(),
-        seed: SeedSource { paper },
-        ..CustodianDeal::default()
+        seed: SeedSource { paper: join.paper.clone() },
+        roster: join.roster.clone(),
+        consent: None,
     };
     let dealt = deal::run_asking(&args, |restore| {
         let question =
             "The 16 digits of the recovery, as an operator whom you know reads them to you";
-        let fits = |typed: &str| typed.len() >= 16 && restore.check_digits(typed).is_ok();
-        quorate_host::ask::code(question, fits).map_err(Failure::verification)
+        let fits = |typed: &str| restore.check_digits(typed).is_ok();
+        quorate_host::ask::recovery_digits(question, fits).map_err(Failure::verification)
     })?;
     let name = dealt.dealt.file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     room.send_file(folder.path(), &name).map_err(failed)?;
     flush(room).await?;
-    room.send(topic::DONE, []);
+    room.send(topic::DONE, code(&std::fs::read(&dealt.dealt.file).map_err(failed)?));
     // The leader stops collecting once it has enough dealings, and then sends no further receipt.
     let receipt = topic::received(invitation.guest.name());
     let outcome = |letters: &Letters| {

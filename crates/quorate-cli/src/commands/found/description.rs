@@ -1,16 +1,25 @@
 //! The founder's description of a new cluster, and the cluster's first file.
 
+mod check;
+
 use crate::error::Failure;
-use quorate_client::{admin::internal, backup::CustodianCard};
-use quorate_control::desired::{Source, Toml, Word, list};
-use quorate_crypto::{IdentityKey, MAX_COMMITTEE, PublicKey};
+use quorate_client::backup::CustodianCard;
+use quorate_control::desired::{Source, Toml, Word, list, quoted};
+use quorate_crypto::{
+    MAX_COMMITTEE, PublicKey,
+    hash::{Label, hash32},
+};
 use quorate_types::{
-    CoordinatorEntry, Endpoint, Fingerprint, Hash, Jurisdiction, Millis, NodeEntry, NodeIndex,
-    OperatorEntry, Ownership, PartyName, ProviderName, Roster,
+    CoordinatorEntry, Fingerprint, Hash, Jurisdiction, Millis, NodeEntry, NodeIndex, OperatorEntry,
+    PartyName, ProviderName, Roster,
+    authority::seal::founding_nonce,
     invitation::{Guest, Site},
 };
 use serde::Deserialize;
-use std::path::Path;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 pub(super) const EXAMPLE: &str = include_str!("example.toml");
 
@@ -28,6 +37,31 @@ struct Written {
     #[serde(default)]
     custodian: Vec<Custodian>,
     custodians_needed: Option<u16>,
+    #[serde(default)]
+    defaults: Waivers,
+    #[serde(default)]
+    backup: Waivers,
+    #[serde(default)]
+    accept: BTreeMap<Word, Word>,
+}
+
+/// The risks that the nodes or the custodians may have, as in the same tables of the cluster's file.
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Waivers {
+    danger_concentrated: bool,
+    acknowledge_fragile: bool,
+}
+
+impl Waivers {
+    fn names(self) -> impl Iterator<Item = &'static str> {
+        let concentrated = self.danger_concentrated.then_some("danger_concentrated");
+        concentrated.into_iter().chain(self.acknowledge_fragile.then_some("acknowledge_fragile"))
+    }
+
+    fn write(self, file: &mut Toml) -> &mut Toml {
+        self.names().fold(file, |file, name| file.set(name, true))
+    }
 }
 
 #[derive(Deserialize)]
@@ -64,7 +98,12 @@ pub(super) struct Description {
     quorum: u16,
     own_nodes: Vec<String>,
     custodians_needed: u16,
+    /// The nodes of a new key.
+    committee: Vec<PartyName>,
     allow_absent: u16,
+    defaults: Waivers,
+    backup: Waivers,
+    accept: BTreeMap<Word, Word>,
 }
 
 impl Description {
@@ -72,7 +111,12 @@ impl Description {
         let source = Source::<Written>::parse(path, text)?;
         let (written, majority) =
             (&source.content, |of: usize| u16::try_from(of / 2 + 1).unwrap_or(u16::MAX));
+        source.check_risks(&written.accept)?;
+        let mut named = BTreeSet::new();
         let own = written.own_nodes.iter().map(|own| {
+            if !named.insert(own.get_ref()) {
+                return Err(source.mistake(own.span(), "an own node is named twice"));
+            }
             source.choose(
                 own,
                 "node",
@@ -96,62 +140,21 @@ impl Description {
                 .custodians_needed
                 .unwrap_or(majority(written.custodian.len())),
             own_nodes,
+            committee: Vec::new(),
             allow_absent: 0,
+            defaults: written.defaults,
+            backup: written.backup,
+            accept: written.accept.clone(),
             text: source.text.clone(),
         };
         description.check().map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
         Ok(description)
     }
 
-    /// Tries the cluster with made-up keys, so that no mistake shows after people have read out their codes.
-    fn check(&mut self) -> Result<(), String> {
-        let keys: Vec<_> =
-            self.parties.iter().map(|_| IdentityKey::generate(&mut rand::rng()).public()).collect();
-        let operators =
-            self.parties.iter().zip(&keys).filter(|(party, _)| matches!(party, Guest::Operator(_)));
-        let operators =
-            operators.map(|(party, key)| OperatorEntry { name: party.name().clone(), key: *key });
-        let roster = self.roster(&keys, operators.collect(), [0; 32], Millis(0));
-        roster.check().map_err(|error| error.to_string())?;
-        let nodes: Vec<u16> =
-            roster.nodes.iter().take(MAX_COMMITTEE).map(|node| node.index.get()).collect();
-        let committee = internal::committee(&roster, &nodes, self.threshold)
-            .map_err(|error| error.to_string())?;
-        self.allow_absent = internal::receipts(&committee, 1).is_ok().into();
-        let owners = Ownership::from_roster(&roster, &committee);
-        if let Some(holding) = owners.concentrated().next() {
-            return Err(format!(
-                "{} alone would hold {} shares, which are the key",
-                holding.holder,
-                holding.nodes.len()
-            ));
-        }
-        if let Some(holding) = owners.fragile().next().filter(|_| self.own_nodes.is_empty()) {
-            return Err(format!(
-                "without {} too few nodes would be left: add nodes elsewhere",
-                holding.holder
-            ));
-        }
-        if !self.own_nodes.is_empty()
-            && roster.nodes.len() - self.own_nodes.len() >= self.threshold.into()
-        {
-            return Err(
-                "the other nodes reach the threshold without your own: name more, or raise it"
-                    .into(),
-            );
-        }
-        let places = self.parties.iter().filter_map(|party| {
-            if let Guest::Custodian(_, place) = party { Some(place) } else { None }
-        });
-        let (places, needed): (Vec<_>, _) = (places.collect(), usize::from(self.custodians_needed));
-        let most =
-            places.iter().map(|place| places.iter().filter(|other| *other == place).count()).max();
-        match most {
-            Some(most) if most >= needed || places.len() - most < needed => Err(format!(
-                "{needed} custodians restore the keys: no jurisdiction may have so many, and so many must be left without any one"
-            )),
-            _ => Ok(()),
-        }
+    /// Returns the first roster's nonce, by which its signatures cover the whole description.
+    pub(super) fn nonce(&self) -> [u8; 32] {
+        let hash = hash32(Label::BOARD_HASH, &[b"QFND", self.text.as_bytes()]);
+        quorate_client::founding::with_settings(founding_nonce(hash), self.threshold)
     }
 
     /// Returns the first roster. `keys` has one for each party.
@@ -159,7 +162,6 @@ impl Description {
         &self,
         keys: &[PublicKey],
         operators: Vec<OperatorEntry>,
-        nonce: [u8; 32],
         written_at: Millis,
     ) -> Roster {
         let (mut nodes, mut coordinators) = (Vec::new(), Vec::new());
@@ -187,7 +189,7 @@ impl Description {
             cluster,
             version: 1,
             previous,
-            nonce,
+            nonce: self.nonce(),
             written_at,
             nodes,
             coordinators,
@@ -207,6 +209,12 @@ impl Description {
         file.table("defaults")
             .set("threshold", self.threshold)
             .set("allow_absent", self.allow_absent);
+        let nodes = self.parties.iter().filter(|party| matches!(party, Guest::Node(_))).count();
+        self.defaults.write(&mut file).set_if(
+            self.committee.len() < nodes,
+            "nodes",
+            list(&self.committee),
+        );
         file.table("rules").set("refresh_every", "\"30d\"").set("cooling_off", "\"48h\"");
         match self.own_nodes.is_empty() {
             true => file.set(
@@ -218,13 +226,21 @@ impl Description {
         file.table("clients").set("# shop", "\"KEY\"   # as `quorate client keygen` prints it");
         file.0 += "\n# [keys.invoices]\n# purpose = \"decrypt\"\n# clients = [\"shop\"]\n";
         if !custodians.is_empty() {
-            file.table("backup").set("threshold", self.custodians_needed).custodians(custodians);
+            file.table("backup").set("threshold", self.custodians_needed);
+            self.backup.write(&mut file).custodians(custodians);
+        }
+        if !self.accept.is_empty() {
+            file.table("accept");
+        }
+        for (risk, reason) in &self.accept {
+            file.set(risk.get_ref(), quoted(reason.get_ref()));
         }
         file.0
     }
 
     /// Returns the lines for what a roster does not state.
-    pub(super) fn settings(&self, custodians: usize) -> Vec<String> {
+    pub(super) fn settings(&self) -> Vec<String> {
+        let custodians = self.seed_countries().len();
         let (needed, own) = (self.custodians_needed, self.own_nodes.join(", "));
         let mut lines = vec![format!("  a key needs {} nodes", self.threshold)];
         lines.extend(self.has_own_nodes().then(|| format!("  the owner's own nodes are {own}")));
@@ -232,7 +248,20 @@ impl Description {
             .extend((custodians > 0).then(|| {
                 format!("  any {needed} of {custodians} custodians can restore the keys")
             }));
+        for (holders, waivers) in [("nodes", self.defaults), ("custodians", self.backup)] {
+            lines.extend(waivers.names().map(|name| format!("  WAIVED for the {holders}: {name}")));
+        }
+        for (risk, reason) in &self.accept {
+            lines.push(format!("  ACCEPTED risk {}: {:?}", risk.get_ref(), reason.get_ref()));
+        }
         lines
+    }
+
+    fn seed_countries(&self) -> Vec<Jurisdiction> {
+        let country = |party: &Guest| {
+            if let Guest::Custodian(_, place) = party { Some(place.country()) } else { None }
+        };
+        self.parties.iter().filter_map(country).collect()
     }
 
     pub(super) fn has_own_nodes(&self) -> bool {
@@ -241,12 +270,12 @@ impl Description {
 }
 
 fn parties(source: &Source<Written>) -> Result<Vec<Guest>, Failure> {
-    let (written, mut seen) = (&source.content, std::collections::BTreeSet::new());
+    let (written, mut seen) = (&source.content, BTreeSet::new());
     let mut name = |word: &Word| match seen.insert(word.get_ref().clone()) {
         true => source.value(word, |name| PartyName::new(name)),
         false => Err(source.mistake(word.span(), "two parties have this name")),
     };
-    let endpoint = |word| source.value(word, |text| Endpoint::new(text));
+    let endpoint = |word| source.value(word, check::endpoint);
     let mut parties = written
         .operators
         .iter()
@@ -273,28 +302,4 @@ fn parties(source: &Source<Written>) -> Result<Vec<Guest>, Failure> {
         ));
     }
     Ok(parties)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unsafe_description_is_refused_before_any_invitation() {
-        let parse = |text: String| {
-            Description::parse(Path::new("f"), text).map_err(|failure| failure.to_string())
-        };
-        let example = parse(EXAMPLE.into()).unwrap();
-        assert_eq!(
-            (example.parties.len(), example.threshold, example.quorum, example.allow_absent),
-            (13, 3, 2, 1)
-        );
-        let refusal = |text| parse(text).err().unwrap();
-        assert!(
-            refusal(EXAMPLE.replace("\"NO\"", "\"DE\"").replace("\"CA\"", "\"DE\""))
-                .contains("alone")
-        );
-        assert!(refusal(EXAMPLE.replace("\"node-2\"", "\"node-1\"")).contains("two parties"));
-        assert!(refusal(EXAMPLE.replace("\"IS\"", "\"NZ\"")).contains("custodians"));
-    }
 }

@@ -89,6 +89,9 @@ pub(crate) struct KeyCreate {
     /// Allow operators to delete the key with less than seven days' notice
     #[arg(long)]
     pub(crate) quick_deletion: bool,
+    /// Take the name of a key that a recovery has lost; if that key turns up, only one can be kept
+    #[arg(long)]
+    pub(crate) reuse_lost_name: bool,
     /// Continue even if the order tolerates fewer than t - 1 lying nodes
     #[arg(long)]
     pub(crate) yes: bool,
@@ -154,6 +157,7 @@ impl Default for KeyCreate {
             acknowledge_fragile: false,
             exportable: false,
             quick_deletion: false,
+            reuse_lost_name: false,
             yes: false,
             order: OrderOut { order_out: None, order_days: 7 },
         }
@@ -370,6 +374,7 @@ pub(crate) fn new_key(args: &KeyCreate, default_threshold: Option<u16>) -> Resul
     let mut key = NewKey::new(KeyName::new(&args.name).map_err(Failure::usage)?, purpose);
     key.suite = suite;
     key.hybrid = hybrid;
+    key.reuse_lost_name = args.reuse_lost_name;
     key.version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;
     key.nodes = Nodes::Indices(args.committee.clone());

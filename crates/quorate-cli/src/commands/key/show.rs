@@ -291,6 +291,9 @@ impl ShowReport {
             }
             (versions, _) => versions?,
         };
+        if args.version.is_none() {
+            render::unreachable::warn(client, &versions).await;
+        }
         if let Some(state) = &mut state {
             state.deleted = match Box::pin(client.last_epochs(&state.reported.state)).await {
                 Err(error @ Error::Verification { .. }) => return Err(error.into()),

@@ -484,7 +484,7 @@ impl KeyEditor {
         let unfinished = Unfinished::new(cx, &format!("{command} {name}"))?;
         let operator = cx.up_to_date().await?;
         let name = KeyName::new(name).map_err(Failure::usage)?;
-        let heads = operator.heads(Some(&name)).await?;
+        let heads = operator.key_heads(&name).await?;
         let newest = heads.key_order.as_ref().and_then(VerifiedOrder::terms).map(|t| t.newest);
         let newest = newest.ok_or_else(|| AdminError::NoKey(name.clone()))?;
         // Scheduled versions have no order in the key's main chain.

@@ -42,14 +42,14 @@ pub(crate) async fn approve(cx: &Context, args: &OrderApprove) -> Result<Report,
         return Err(Failure::usage(format!("with --yes, give {BLIND_DIGITS} digits of the ID")));
     }
     let operator = cx.operator()?;
-    let pending = Inbox::new(&operator).find(&args.id).await?;
+    let (pending, board) = Inbox::new(&operator).find_on_board(&args.id).await?;
     let observation = match &args.file {
         Some(file) => Some(Box::pin(plan::require_match(&operator, &pending, file)).await?),
         None => None,
     };
     let mut consent = args.losing.consent();
     consent.void_late_orders = args.void_late_orders;
-    let ordering = ordering(&operator).consent(consent);
+    let ordering = ordering(&operator).consent(consent).having_read(&board);
     let ordering = observation.as_ref().map_or(ordering, |seen| ordering.observed(seen));
     let (review, mut lines) = read(ordering, &pending).await?;
     if !pending.is_signed() && pending.signers.contains(&operator.identity().public()) {

@@ -1,6 +1,5 @@
 //! `quorate order list` and `quorate order show HASH`: the decisions of every kind.
 
-use super::waiting::MAX_EXPLAINED;
 use crate::{
     commands::review,
     context::Context,
@@ -12,10 +11,9 @@ use crate::{
 use clap::Args;
 use quorate_client::{
     Error, Operator,
-    board::Papers,
     ordering::{
         Ordering, Past,
-        feed::{Content, Decision, Fate, History, HistoryFilter, Kinds},
+        feed::{Content, History, HistoryFilter, Kinds},
     },
 };
 use quorate_types::{
@@ -150,15 +148,13 @@ pub(crate) async fn entries(operator: &Operator, history: &History) -> Result<Ve
 /// Shows the decision with this ID, or all orders of a set.
 pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
     let operator = cx.operator()?;
-    let found = Ordering::new(&operator).find(id).await.map_err(wrong_id)?;
+    let (found, rows) = Ordering::new(&operator).find_explained(id).await.map_err(wrong_id)?;
     warn(&found);
     let mut entries = entries(&operator, &found).await?;
     let mut lines: Vec<String> = entries.iter().flat_map(|entry| entry.lines.clone()).collect();
     if let Some(Content::Proposal(pending)) = found.decisions.last().map(|last| &last.content) {
         lines.extend(review::content(&pending.papers, &operator.cluster()));
     }
-    let open = Vec::from_iter(found.decisions.iter().filter_map(open_papers).take(MAX_EXPLAINED));
-    let rows = operator.explain(&open, None).await.concat();
     lines.extend(diff::fields(&rows));
     let json = match &entries[..] {
         [] => {
@@ -169,17 +165,6 @@ pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
         set => json!({ "kind": "set", "orders": Vec::from_iter(set.iter().map(|e| &e.json)) }),
     };
     Ok(Entry { lines, json, ..entries.remove(0) })
-}
-
-/// Returns the papers of a decision that can still take effect.
-fn open_papers(decision: &Decision) -> Option<Papers> {
-    match &decision.content {
-        Content::Proposal(pending) if !pending.stage.is_finished() => Some(pending.papers.clone()),
-        Content::Posting(held) if matches!(decision.fate, Fate::Proposed | Fate::Waiting) => {
-            Some(Papers::Posting(held.posting.clone()))
-        }
-        _ => None,
-    }
 }
 
 /// Takes an ID that a look-up refuses for a mistake in the command line.

@@ -76,8 +76,8 @@ pub(crate) async fn run(cx: &Context, args: &OrderPending) -> Result<Option<Repo
 
 async fn show(cx: &Context, id: &str) -> Result<Report, Failure> {
     let operator = cx.operator()?;
-    let pending = Inbox::new(&operator).find(id).await?;
-    let review = ordering(&operator).review(pending.papers.clone()).await;
+    let (pending, board) = Inbox::new(&operator).find_on_board(id).await?;
+    let review = ordering(&operator).having_read(&board).review(pending.papers.clone()).await;
     let mut says = review::lines(Some(&operator), &review).await;
     let objection = review.objection().filter(|_| !pending.stage.is_finished());
     says.extend(objection.map(|reason| format!("  OBJECTION     {reason}")));

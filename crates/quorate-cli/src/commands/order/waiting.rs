@@ -21,8 +21,8 @@ use quorate_board::{Notice, cooling::announced_order};
 use quorate_client::{
     Error, Operator,
     admin::RosterConsent,
-    board::{CoolingOff, CoolingStage, Papers, Posted, Waiting},
-    observe::{Observation, Scope},
+    board::{Board, CoolingOff, CoolingStage, Papers, Posted, Waiting},
+    observe::{MAX_EXPLAINED, Scope},
     ordering::feed::{DecisionKind, Fate},
 };
 use quorate_control::snapshot::Part;
@@ -86,9 +86,11 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
         return Ok(sign_veto(&operator, None, &args.reason, life).await?.report());
     };
     let finder = ordering(&operator);
-    let (found, reasons) =
-        tokio::join!(Box::pin(finder.find_for_veto(id)), Box::pin(kept_reasons(&operator, args)));
-    let orders = match found {
+    let (found, reasons) = tokio::join!(
+        Box::pin(finder.find_veto_targets(id)),
+        Box::pin(kept_reasons(&operator, args))
+    );
+    let (orders, before, mut board) = match found {
         Err(Error::Invalid(_)) if !applied(&operator, id).await.is_empty() => {
             let report = Report::new("", json!({ "done": false, "too_late": true }));
             return Ok(report.ending(Some(Failure::usage(TOO_LATE))));
@@ -102,12 +104,21 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
         let vetoes = some.iter().map(|order| operator.veto(Some(*order), reason(order), life));
         posts.extend(join_all(vetoes).await);
     }
-    let mut seen = operator.observe(&Scope::new([Part::Waiting])).await;
-    let state = seen.cooling.take().unwrap_or_default();
-    let schedules = Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await;
-    let stopped = orders.iter().filter_map(|order| state.order(order));
-    let stopped = papers(stopped.filter(|waiting| waiting.stage == CoolingStage::Vetoed));
-    tell_effect(explain(&operator, stopped, Some(seen)).await);
+    let check_again = async {
+        let state = operator.cooling_off().await.unwrap_or_default();
+        (Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await, state)
+    };
+    // The first reading had little time, so it may lack nodes and orders.
+    board.retain(|_, reading| reading.silent.is_empty());
+    let seen = papers(orders.iter().filter_map(|order| before.order(order)));
+    let ((schedules, state), mut rows) =
+        tokio::join!(Box::pin(check_again), explain(&operator, seen, board));
+    let unseen = orders.iter().filter(|order| before.order(order).is_none());
+    rows.extend(
+        explain(&operator, papers(unseen.filter_map(|o| state.order(o))), Board::new()).await,
+    );
+    rows.retain(|order, _| state.order(order).is_some_and(|now| now.stage == CoolingStage::Vetoed));
+    tell_effect(rows);
     let are_listed = orders.iter().all(|order| state.order(order).is_some());
     let acting = if are_listed { Vec::new() } else { applied(&operator, id).await };
     let mut results = Vec::new();
@@ -262,8 +273,6 @@ const TOO_LATE: &str =
     "the veto is too late: nodes have applied the order; stop its use with quorate freeze";
 /// The most vetoes of a set that are posted concurrently.
 const VETOES_AT_ONCE: usize = 16;
-/// The most orders whose changes one command looks up. Each can cost a call to every node.
-pub(super) const MAX_EXPLAINED: usize = 100;
 const DAY: u32 = 86_400;
 /// The life of a veto of one order, in seconds. No order lives longer.
 pub(crate) const ORDER_VETO: u32 = 30 * DAY;
@@ -327,7 +336,7 @@ impl List {
         };
         state.orders.retain(is_listed);
         let open = papers(state.orders.iter().filter(|order| order.is_open()));
-        Ok(Self { rows: explain(operator, open, Some(seen)).await, ..Self::new(state, operator) })
+        Ok(Self { rows: explain(operator, open, seen.board).await, ..Self::new(state, operator) })
     }
 
     fn rows(&self, order: &Waiting) -> &[Row] {
@@ -354,11 +363,11 @@ pub(crate) fn papers<'a>(orders: impl Iterator<Item = &'a Waiting>) -> Vec<(Hash
 pub(crate) async fn explain(
     operator: &Operator,
     all: Vec<(Hash, Papers)>,
-    seen: Option<Observation>,
+    board: Board,
 ) -> BTreeMap<Hash, Vec<Row>> {
     let (ids, mut papers): (Vec<Hash>, Vec<Papers>) = all.into_iter().unzip();
     papers.truncate(MAX_EXPLAINED);
-    let explained = timeout(CHANGES_LOOKUP, Box::pin(operator.explain(&papers, seen))).await;
+    let explained = timeout(CHANGES_LOOKUP, Box::pin(operator.explain(&papers, board))).await;
     let mut rows = explained.unwrap_or_default().into_iter();
     let unknown = |id: Hash| {
         vec![Row::remark(

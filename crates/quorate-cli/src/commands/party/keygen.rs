@@ -335,4 +335,4 @@ pub(super) const fn role_name(role: Role) -> &'static str {
 
 /// The file name of a client's card in its home.
 pub(super) const CLIENT_CARD: &str = "client.card";
-const IDENTITY: &str = "identity.key";
+pub(crate) const IDENTITY: &str = "identity.key";

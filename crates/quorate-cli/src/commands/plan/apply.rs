@@ -26,7 +26,7 @@ use quorate_client::{
 };
 use quorate_control::{
     desired::{RemarkKind, Source},
-    plan::{Phase, Standing},
+    plan::Phase,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -45,16 +45,12 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
     let source = read(&args.file)?;
     let operator = cx.operator()?;
     let (comparison, failure) = Box::pin(resume(cx, &operator, &source)).await?;
-    for other in comparison.plan.unfinished.iter().filter(|other| other.standing != Standing::Same)
-    {
-        let id = report::short_id(other);
-        match other.is_signed {
-            true => eprintln!(
-                "note: plan {id} has its signatures, and differs from this file: it is not continued"
-            ),
-            false => eprintln!("note: plan {id} awaits signatures, and differs from this file"),
-        }
-    }
+    comparison
+        .plan
+        .unfinished
+        .iter()
+        .filter_map(report::passed_over)
+        .for_each(|note| eprintln!("{note}"));
     let ordering = ordering(&operator).observed(&comparison.observation);
     let mut run = Run {
         cx,
@@ -83,13 +79,22 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
         }
         None => {}
     }
-    if has_changes {
-        return Box::pin(run.approve_or_propose()).await;
-    }
-    if run.stop().await? {
-        return Ok(conclusion(&compare(&operator, &source).await?, &args.file));
-    }
-    Ok(conclusion(&comparison, &args.file))
+    let report = if has_changes {
+        let report = Box::pin(run.approve_or_propose()).await?;
+        strict::set_stopgap(comparison.plan.stopgap(comparison.snapshot()));
+        report
+    } else if run.stop().await? {
+        conclusion(&compare(&operator, &source).await?, &args.file)
+    } else {
+        conclusion(&comparison, &args.file)
+    };
+    let Retirement { plans, orders } = run.retirement;
+    let opposed =
+        orders.into_iter().chain(plans.iter().map(|plan| plan.id)).map(|id| id.to_string());
+    Ok(Report {
+        json: joined([report.json, json!({ "opposed": Vec::from_iter(opposed) })]),
+        ..report
+    })
 }
 
 /// Continues the signed plan that leads to the file's state. Returns the cluster afterwards, and why

@@ -60,10 +60,13 @@ pub(super) fn notes(comparison: &Comparison<'_>) -> Vec<String> {
         ("WARNING", remarks(comparison, RemarkKind::Warning), usize::MAX),
         ("UNKNOWN", remarks(comparison, RemarkKind::Unknown), NAMED),
         (unlisted, remarks(comparison, RemarkKind::Unlisted), NAMED),
-        ("WAITING", waiting(comparison).map(Waiting::line).collect(), NAMED),
+        ("WAITING", waiting(comparison).take(NAMED).map(Waiting::line).collect(), NAMED),
     ] {
         lines.extend(shortened(texts, most).iter().map(|text| format!("{label:<9}{text}")));
     }
+    lines.extend(
+        waiting(comparison).nth(NAMED).map(|_| "WAITING  and more: quorate order waiting".into()),
+    );
     let (names, snapshot) = (shortened(left_alone(comparison), NAMED), comparison.snapshot());
     if !names.is_empty() {
         lines.push(format!("not in the file, and left alone: {}", names.join(", ")));
@@ -114,7 +117,7 @@ fn unfinished(plan: &Unfinished) -> String {
             format!("OPEN     plan {id} proposes this, and quorate apply approves it")
         }
         (false, _) => format!(
-            "OPEN     plan {id} awaits signatures, and DIFFERS from this file or is stale: update the file, or read it with quorate order pending {id}"
+            "OPEN     plan {id} awaits signatures, and DIFFERS from this file: update the file, or read it with quorate order pending {id}"
         ),
         (true, Standing::Superseded) => format!(
             "SIGNED   plan {id} is not finished, and gives what this file does not: update the file, or quorate apply stops the plan"
@@ -125,7 +128,22 @@ fn unfinished(plan: &Unfinished) -> String {
     }
 }
 
-pub(super) fn short_id(plan: &Unfinished) -> String {
+/// Says why `apply` neither approves nor continues a plan.
+pub(super) fn passed_over(plan: &Unfinished) -> Option<String> {
+    let why = match (plan.is_signed, plan.standing) {
+        (_, Standing::Same) => return None,
+        (false, _) => "awaits signatures, and differs from this file",
+        (true, Standing::Superseded) => {
+            "has its signatures, and gives what this file does not: it is not continued"
+        }
+        (true, Standing::Other) => {
+            "has its signatures, and differs from this file: it is not continued"
+        }
+    };
+    Some(format!("note: plan {} {why}", short_id(plan)))
+}
+
+fn short_id(plan: &Unfinished) -> String {
     format!("{:.16}", plan.id.to_string())
 }
 

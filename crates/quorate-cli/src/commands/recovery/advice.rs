@@ -37,7 +37,7 @@ impl From<RecoveryError> for Failure {
                 code::USAGE,
                 "Nothing is signed. Ask each administrator for the code that `quorate-node recovery \
                  prepare` has printed, and give them with --node-codes. If a code still differs, the \
-                 plan names a node that is not theirs",
+                 plan names a node that is not theirs, or lacks a part of their offer",
             ),
             RecoveryError::Plan(PlanError::LostSeal(_)) => (code::USAGE, LOST_SEAL),
             RecoveryError::Untimely(_) => (code::FAILED, EXPIRED),
@@ -85,6 +85,10 @@ fn plan(error: &PlanError) -> (u8, &'static str) {
             (code::FAILED, "Plan again, with this home's roster.json among the sources")
         }
         PlanError::Differs => (code::VERIFICATION, "Do not sign it; ask its author for a new plan"),
+        PlanError::Incomplete(_) => {
+            (code::VERIFICATION, "Nothing is signed. Have its administrator send it again")
+        }
+        PlanError::Clash(_) => (code::USAGE, "Nothing is signed. Say which with --choose ID"),
         PlanError::NoPlan => {
             (code::USAGE, "Name the folder that `quorate recovery plan --out` wrote")
         }

@@ -87,7 +87,8 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     options.accept_doubts = args.accept_doubts;
     options.dropped.clone_from(&args.drop);
     let review = Review::new(&operator, &folder, &recovery, sources, &options, step_line()).await?;
-    let signs = !review.keys.is_empty() || review.restrictions.are_open();
+    let signs =
+        !review.keys.is_empty() || !review.returned.is_empty() || review.restrictions.are_open();
     // Printed even with `--yes`, so that a script's log records what it signed.
     if signs || !args.is_repeated {
         let lines = [restriction_lines(&review, &operator.cluster()), review_lines(&review)];
@@ -122,6 +123,10 @@ fn restriction_lines(review: &Review, cluster: &Cluster) -> Vec<String> {
             "ended by the recovery; give them again with `quorate apply` or `quorate mandate`",
             &found.mandates,
         ),
+        (
+            "waiting or vetoed, and NOT taken over; propose again what you still want",
+            &found.stranded,
+        ),
     ] {
         lines.extend((!list.is_empty()).then(|| format!("{heading}:")));
         let described = list.iter().flat_map(|posting| postings::confirmed(posting, cluster));
@@ -133,6 +138,7 @@ fn restriction_lines(review: &Review, cluster: &Cluster) -> Vec<String> {
 fn review_lines(review: &Review) -> Vec<String> {
     let list = &review.access;
     let mut lines = Vec::from_iter(listed("to be enabled", &review.keys));
+    lines.extend(listed("disabled by their holders, who may then enable them", &review.returned));
     // No grantee is left out, however many there are: this list is what the operator confirms.
     for grants in list.clients.values() {
         lines.extend(grants.first().map(|(_, grant)| format!("{} could use", grantee(grant))));
@@ -271,6 +277,7 @@ impl Render for ConfirmReport {
             "renewed": strings(review.restrictions.renewed.iter().map(|p| p.hash())),
             "dropped": strings(review.restrictions.dropped.iter().map(|p| p.hash())),
             "mandates": strings(review.restrictions.mandates.iter().map(|p| p.hash())),
+            "stranded": strings(review.restrictions.stranded.iter().map(|p| p.hash())),
             "unrenewed": strings(&result.unrenewed),
             "complete": result.is_in_effect() && review.is_complete(),
             "old_pieces": versions_json(&self.old_pieces()),

@@ -8,6 +8,7 @@ use quorate_client::recovery::{
     DamagedFile, Doubts, Generation, Outlook, PartlySigned, VersionId, VersionShares,
 };
 use quorate_crypto::PublicKey;
+use quorate_recovery::Rival;
 use quorate_types::{Hash, KeyName, Millis, Order, VerifiedOrder, text::one_line};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fmt::Display, path::Path};
@@ -141,6 +142,7 @@ pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
     let only_ordered = outlook.only_ordered.difference(&outlook.doubts.unbelieved_keys);
     lines.extend(listed("known only from orders, and not saved", only_ordered));
     lines.extend(doubt_lines(&outlook.doubts));
+    lines.extend(rival_lines(&outlook.rivals));
     lines.extend(listed(UNPROVEN, outlook.unproven.iter().map(order_title)));
     lines.extend(listed("DOUBT: access or state is not proven", &outlook.doubts.unproven_keys));
     lines.push(reach_line(outlook.known_until));
@@ -194,6 +196,18 @@ pub(super) fn doubt_lines(doubts: &Doubts) -> Vec<String> {
     lines.into_iter().flatten().collect()
 }
 
+/// Lists every rival, since operators choose among them.
+pub(super) fn rival_lines(rivals: &[Rival]) -> impl Iterator<Item = String> {
+    rivals.iter().map(|Rival { version, id, ordered_at, is_current, is_kept, .. }| {
+        let whose = if *is_current { "in service" } else { "not in service" };
+        let fate = if *is_kept { "kept" } else { "LEFT OUT" };
+        let (name, at, key) = (title(version), time(*ordered_at), &version.0);
+        format!(
+            "CLASH: {name} of {at}, {whose}, is {fate} (--adopt {key} --choose {id:016x} keeps it)"
+        )
+    })
+}
+
 fn disk_lines(outlook: &Outlook) -> Vec<String> {
     if outlook.disks.is_empty() {
         return vec!["no old disk is among the sources, and so none of the nodes' logs".into()];
@@ -236,6 +250,10 @@ pub(super) fn json(outlook: &Outlook) -> Value {
         "deletion_dropped": dated(&outlook.undeleted),
         "deleted_versions": dated_versions(&outlook.deleted_versions),
         "versions_awaiting_deletion": dated_versions(&outlook.doomed_versions),
+        "clashes": outlook.rivals.iter().map(|rival| json!({
+            "key": rival.version.0.as_str(), "version": rival.version.1.get(),
+            "id": format!("{:016x}", rival.id), "current": rival.is_current, "kept": rival.is_kept,
+        })).collect::<Vec<_>>(),
         "only_ordered": strings(&outlook.only_ordered),
         "state_at": outlook.state_at.0,
         "known_until": outlook.known_until.0,

@@ -48,6 +48,9 @@ pub(crate) struct RecoveryPlan {
     /// Save this key although former operators, nodes or custodians vouch for it (repeat)
     #[arg(long, value_name = "KEY")]
     pub(super) adopt: Vec<KeyName>,
+    /// Of the keys that have had one name, keep the one with this ID; the others are LEFT OUT (repeat)
+    #[arg(long, value_name = "ID", value_parser = |id: &str| u64::from_str_radix(id, 16))]
+    pub(super) choose: Vec<u64>,
     /// Save this key, with all versions, although a deletion was due (repeat)
     #[arg(long, value_name = "KEY")]
     pub(super) revive: Vec<KeyName>,
@@ -82,7 +85,11 @@ pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport,
         && !sources.cluster().roster().coordinators.iter().any(|c| is_answering(c.name.as_str()));
     let stage = match folder {
         Some(folder) => {
-            let proposal = Proposal::new(sources, choices)?;
+            // A guided recovery has no other occasion to show the IDs that --choose takes.
+            let rivals = (!choices.adopted.is_empty()).then(|| sources.outlook(&choices).rivals);
+            let proposal = Proposal::new(sources, choices).inspect_err(|_| {
+                outlook::rival_lines(&rivals.unwrap_or_default()).for_each(tell);
+            })?;
             drop(line);
             if lacks_coordinator {
                 warn_of_coordinators()?;
@@ -118,6 +125,7 @@ fn option_words(args: &RecoveryPlan) -> Vec<String> {
     let mut words: Vec<String> = cards.collect();
     words.extend(args.without.iter().map(|node| format!("--without {node}")));
     words.extend(args.adopt.iter().map(|key| format!("--adopt {key}")));
+    words.extend(args.choose.iter().map(|id| format!("--choose {id:016x}")));
     words.extend(args.revive.iter().map(|key| format!("--revive {key}")));
     words.extend(args.danger_concentrated.then(|| "--danger-concentrated".into()));
     words.extend(args.acknowledge_fragile.then(|| "--acknowledge-fragile".into()));
@@ -128,6 +136,7 @@ fn option_words(args: &RecoveryPlan) -> Vec<String> {
 fn choices(args: &RecoveryPlan, sources: &Sources) -> Result<Choices, Failure> {
     let mut choices = Choices::new(now(), rand::random());
     choices.adopted.clone_from(&args.adopt);
+    choices.chosen.clone_from(&args.choose);
     choices.revived.clone_from(&args.revive);
     choices.accept_lost_seal = args.consent.accept_lost_seal;
     choices.danger_concentrated = args.danger_concentrated;
@@ -217,6 +226,12 @@ impl PlanReport {
         lines.extend(guide.lacks_coordinator.then(|| NO_COORDINATOR.into()));
         lines.push("Next. Keep every disk and snapshot, and replace no node:".into());
         let mut sources: Vec<String> = guide.sources.iter().map(|path| word(path)).collect();
+        if guide.offered.is_empty() {
+            let relay = guide.lacks_coordinator.then(|| "--new-coordinator NAME=HOST:PORT".into());
+            let words = sources.iter().chain(&guide.options).cloned().chain(relay);
+            let words: String = words.map(|word| format!(" {word}")).collect();
+            lines.extend([format!("  you$ quorate recovery lead{words}"), GUIDED.into()]);
+        }
         let nodes = outlook.cluster.roster().nodes.iter();
         let lacking = nodes
             .filter(|n| !guide.offered.contains(&n.index) && !guide.without.contains(&n.index));
@@ -239,7 +254,8 @@ impl Render for PlanReport {
         match &self.stage {
             Stage::Guide(guide) => lines.extend(self.guide_lines(guide)),
             Stage::Planned(report) => {
-                let note = "every key is in reach: `quorate cluster replace` may do instead";
+                let note =
+                    "every key is in reach: `quorate cluster replace NODE --invite` may do instead";
                 lines.extend(self.is_in_reach(report.outlook()).then(|| note.into()));
                 lines.extend(partly_signed_lines(&self.partly_signed));
                 lines.push(report.text());
@@ -282,12 +298,14 @@ const NOT_NEEDED: &str = "No recovery is needed: enough nodes serve every key.\n
     Next, an operator, for a node that serves and lacks shares:\n  \
     quorate share repair NODE\n\
     or for a node that is lost, or in quarantine for good:\n  \
-    quorate cluster replace NODE --node-file CARD";
+    quorate cluster replace NODE --invite";
 const FETCH: &str = "have a backup that these sources lack (`quorate backup fetch DIR` copies it)";
 const MERELY_DOWN: &str = "Start the nodes that are merely down first, on their present disks, and \
     ask again: they may make a recovery needless.";
 const NO_COORDINATOR: &str = "no coordinator answers, and none is new. If they are lost, make one with \
     `quorate-coordinator init --public-out CARD`, and plan with --coordinator-file CARD";
+const GUIDED: &str = "  It invites everybody else. With a backup, name its folder and add --custodian \
+    NAME for each.\nOr carry the files yourselves:";
 const PREPARE: &str = "  Stop the node first. Repeat --from for each copy of its home; without any, \
     give the options of `quorate-node init`.\n  Add the backup folder to the sources, if there is one.";
 

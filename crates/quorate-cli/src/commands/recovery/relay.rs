@@ -23,11 +23,11 @@ use quorate_client::{
     Home,
     recovery::{Dealings, Folder, Proposal},
 };
-use quorate_crypto::IdentityKey;
-use quorate_recovery::{Remains, SignedBerth};
+use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_recovery::{Manifest, Remains, SignedBerth};
 use quorate_rpc::room::{Letters, Room, topic};
 use quorate_types::{
-    Cluster, CoordinatorCard, Endpoint, Format, Jurisdiction, PartyName, RosterChain,
+    Cluster, CoordinatorCard, Endpoint, Format, Hash, Jurisdiction, PartyName, RosterChain,
     armor::{self, Title},
     invitation::{self, Guest, Invitation, Occasion, Site},
 };
@@ -70,6 +70,13 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
             .await
             .map_err(|f| f.reworded(|why| format!("{why}: see --new-coordinator")))?,
     };
+    // A late disk needs a recovery of its own, and the first one's folder may still be there.
+    if !args.plan.adopt.is_empty()
+        && let Ok(earlier) = folder.recovery(home.cluster())
+        && args.plan.adopt.iter().any(|key| !earlier.plan().choices().adopted.contains(key))
+    {
+        folder.check_unused()?;
+    }
     let guests = args.guests(&home, &me)?;
     let mut meeting =
         Meeting::open((home.dir(), &identity), &relay, Occasion::Recovery, guests, args.anew)?;
@@ -155,7 +162,7 @@ async fn write_plan(
             .filter(|own| berths.len() == 1 && Guest::Node(Site::from(&own.body().entry)) == node);
         let own =
             own.ok_or_else(|| Failure::verification(format!("the offer is not that of {node}")))?;
-        relay::confirm(&node, &[invitation::code(&own.body().code().0)])?;
+        relay::confirm(&node, &[invitation::code(&offer_code(own, frames).0)])?;
         let path = offers.path().join(format!("{}.qvol", node.name()));
         std::fs::write(&path, offer).map_err(|error| Failure::io(path.display(), &error))?;
         plan.sources.push(path);
@@ -171,6 +178,15 @@ async fn write_plan(
     }
     // The plan is not in effect yet, which must not decide the exit code of the whole recovery.
     shown(strict::watch(|| Box::pin(plan::run(cx, &plan))).await.0?.report())
+}
+
+/// Returns the code of exactly what has arrived. Without its own manifest an offer has its berth's code,
+/// which only an earlier release prints.
+fn offer_code(berth: &SignedBerth, mut frames: Remains) -> Hash {
+    let stated: Vec<Manifest> = frames.all().collect();
+    frames.remove::<Manifest>();
+    let actual = Manifest::new(berth.body().code(), &frames);
+    if matches!(&stated[..], [only] if *only == actual) { actual.code() } else { actual.subject }
 }
 
 /// Returns the new roster's chain, once a quorum has signed the plan.
@@ -191,9 +207,10 @@ async fn collect_signatures(
                 .map(|o| o.plain_name())
                 .try_for_each(|name| send_own(room, folder.path(), &name, &["{}.signed.qvol"]))?;
             flush(room).await?;
-            let digits = &recovery.decree().hash().to_string()[..16];
+            let hash = recovery.decree().hash().to_string();
+            let (digits, more) = hash[..32].split_at(16);
             print_line(format_args!(
-                "recovery {digits}: read it to every administrator and custodian"
+                "recovery {digits}: read it to every administrator and custodian, and then {more}"
             ))?;
             return Ok(recovery.cluster().clone());
         }
@@ -211,10 +228,8 @@ async fn collect_dealings(
     let mut awaited = Awaited::default();
     while !open.is_empty() {
         let done = |letters: &Letters| {
-            let (done, rest): (Vec<_>, Vec<_>) = open
-                .iter()
-                .cloned()
-                .partition(|(_, key)| letters.contains_key(&(*key, topic::DONE.into())));
+            let (done, rest): (Vec<_>, Vec<_>) =
+                open.iter().cloned().partition(|(_, key)| has_dealt(letters, *key));
             awaited.show(&open.iter().map(|(guest, _)| guest).collect::<Vec<_>>());
             (!done.is_empty()).then_some((done, rest))
         };
@@ -236,6 +251,15 @@ async fn collect_dealings(
     tokio::time::sleep(2 * timing::RECOVERY_POLL).await;
     meeting.room.send(topic::END, []);
     flush(&mut meeting.room).await
+}
+
+/// Returns whether a guest has finished, and the files whose codes it names have arrived.
+fn has_dealt(letters: &Letters, guest: PublicKey) -> bool {
+    letters.get(&(guest, topic::DONE.into())).is_some_and(|named| {
+        let own = letters.iter().filter(|((sender, _), _)| *sender == guest);
+        let arrived: Vec<String> = own.map(|(_, file)| invitation::code(file)).collect();
+        String::from_utf8_lossy(named).lines().all(|named| arrived.iter().any(|own| own == named))
+    })
 }
 
 /// Waits until a new coordinator's service has taken the place of its `join`, which only relays. Both answer
@@ -314,18 +338,17 @@ pub(crate) async fn sign(
     if !dir.join(format!("{me}.signed.qvol")).exists() {
         let (folder, mut codes) = (Folder::new(&dir), Vec::new());
         let proposal = Proposal::read(&folder, &home)?;
-        // Codes cover only the nodes. Coordinators and the choice of keys rest on the leader's signature.
+        // Codes cover only the offers. Coordinators and the choice of keys rest on the leader's signature.
         if !proposal.is_signed_by(&folder, &host) {
             return Err(Failure::verification(
                 "the plan that has arrived is not signed by the operator who invited you: nothing is signed",
             ));
         }
         for berth in proposal.plan().berths() {
-            relay::confirm(
-                &Guest::Node(Site::from(&berth.entry)),
-                &[invitation::code(&berth.code().0)],
-            )?;
-            codes.push(berth.code().to_string());
+            let own = proposal.plan().codes(berth);
+            let spoken: Vec<_> = own.iter().map(|code| invitation::code(&code.0)).collect();
+            let heard = relay::confirm(&Guest::Node(Site::from(&berth.entry)), &spoken)?;
+            codes.push(own[heard].to_string());
         }
         let signing = RecoverySign::new(&dir, codes, args.accept_lost_keys, args.yes);
         // As in `write_plan`, only the confirmation decides the exit code.

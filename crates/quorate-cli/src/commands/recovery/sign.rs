@@ -20,7 +20,8 @@ use quorate_client::{
     recovery::{Choices, Folder, Omissions, Outlook, Proposal, SignOptions, Signers, Sources},
 };
 use quorate_crypto::IdentityKey;
-use quorate_types::{Hash, Roster, Terms};
+use quorate_recovery::{Deviation, Origin, VersionId};
+use quorate_types::{Committee, Hash, NodeEntry, Roster, Terms};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -98,6 +99,10 @@ pub(super) fn run(cx: &Context, args: &RecoverySign) -> Result<SignReport, Failu
     // Printed even with `--yes`, so that a script's log records what it signed.
     tell(report.review().join("\n"));
     report.is_shown = true;
+    let unknown = args.node_codes.iter().filter(|code| !proposal.has_code(code));
+    listed("WARNING: the plan LACKS the offers with these codes", unknown)
+        .into_iter()
+        .for_each(tell);
     let mut options = args.consent.options();
     options.node_codes.clone_from(&args.node_codes);
     proposal.check(&home, &options)?;
@@ -115,6 +120,8 @@ pub(super) struct SignReport {
     choices: Choices,
     /// The number of versions for each threshold and size of committee.
     committees: BTreeMap<(u16, usize), usize>,
+    deviations: Vec<Deviation>,
+    outside_rule: Vec<VersionId>,
     omissions: Omissions,
     /// Whether the review is on the terminal already.
     is_shown: bool,
@@ -130,6 +137,8 @@ impl SignReport {
             roster: proposal.plan().roster().clone(),
             choices: proposal.plan().choices().clone(),
             committees: committees(proposal),
+            deviations: proposal.plan().deviations(),
+            outside_rule: proposal.outside_owner_rule(),
             omissions: Omissions::default(),
             is_shown: false,
             signed: None,
@@ -171,6 +180,11 @@ impl SignReport {
             format!("{t} of {n} ({})", count(*versions, "version", "versions"))
         });
         lines.extend(listed("new committees", committees));
+        lines.extend(deviation_lines(&self.deviations));
+        let absences = "TERMS: each version allows as many absent nodes as it can, until its next `share refresh`";
+        lines.push(absences.into());
+        let outside = "DANGER: outside the owner's rule until you run `quorate share reshare`";
+        lines.extend(listed(outside, self.outside_rule.iter().map(title)));
         let withdrawals = self.omissions.withdrawals.iter().map(order_title);
         let late =
             "this home has withdrawals that the plan lacks; your `recovery confirm` adds them";
@@ -183,8 +197,13 @@ impl SignReport {
 
     fn parties(&self) -> String {
         let mut rows = vec![strings(["PARTY", "NAME", "ADDRESS", "KEY", "WHERE"])];
+        let site =
+            |node: &NodeEntry| format!("{}, {}, {}", node.provider, node.location, node.home);
         for node in &self.roster.nodes {
-            let place = format!("{}, {}, {}", node.provider, node.location, node.home);
+            let place = match self.outlook.cluster.roster().node(node.index).map(site) {
+                Some(before) if before != site(node) => format!("{}; WAS {before}", site(node)),
+                _ => site(node),
+            };
             let (name, address) = (node.name.to_string(), node.endpoint.to_string());
             rows.push(vec![
                 format!("new node {}", node.index),
@@ -209,7 +228,7 @@ impl SignReport {
         if signers.lacking > 0 {
             let (more, who) =
                 (count(signers.lacking, "operator", "operators"), some(&signers.others));
-            let flag = if self.outlook.lost.is_empty() { "" } else { " --accept-lost-keys" };
+            let flag = if self.outlook.losses() == 0 { "" } else { " --accept-lost-keys" };
             let seal = if self.outlook.doubts.lacks_seal { " --accept-lost-seal" } else { "" };
             lines.push(format!("Next, {more} of {who}, with a copy of the folder:"));
             lines.push(format!("  quorate recovery sign {dir} --node-codes CODE,…{flag}{seal}"));
@@ -253,6 +272,26 @@ fn committees(proposal: &Proposal) -> BTreeMap<(u16, usize), usize> {
     counts
 }
 
+/// Lists the versions that deviate alike on one line.
+fn deviation_lines(deviations: &[Deviation]) -> impl Iterator<Item = String> {
+    let mut alike: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for deviation in deviations {
+        alike.entry(describe(deviation)).or_default().push(title(&deviation.version));
+    }
+    alike.into_iter().map(|(what, versions)| format!("TERMS: {what}: {}", some(versions)))
+}
+
+fn describe(Deviation { planned, other, origin, .. }: &Deviation) -> String {
+    let shape =
+        |c: &Committee| format!("{} of nodes {}", c.threshold(), strings(c.indices()).join(", "));
+    let relation = match origin {
+        Origin::Ordered => "although the newest order says",
+        Origin::Held => "by the newest order, while the shares are",
+        Origin::Signed => "since no source proves the later order for",
+    };
+    format!("{}, {relation} {}", shape(planned), shape(other))
+}
+
 impl Render for SignReport {
     fn text(&self) -> String {
         let mut lines = if self.is_shown { Vec::new() } else { self.review() };
@@ -272,6 +311,10 @@ impl Render for SignReport {
                 "name": entry.name.as_str(), "endpoint": entry.endpoint.as_str(),
                 "key": entry.tls_key.to_string(),
             })).collect::<Vec<_>>(),
+            "deviations": self.deviations.iter().map(|d| json!({
+                "key": d.version.0.as_str(), "version": d.version.1.get(), "text": describe(d),
+            })).collect::<Vec<_>>(),
+            "outside_owner_rule": versions_json(&self.outside_rule),
             "adopted": strings(&self.choices.adopted),
             "revived": strings(&self.choices.revived),
             "omitted_withdrawals": strings(self.omissions.withdrawals.iter().map(|o| o.hash())),

@@ -56,6 +56,10 @@ fn contents(roster: &Roster, draft: &SealDraft) -> Vec<String> {
         let text = "the first ECDSA engine: nodes that are not upgraded sign with ECDSA no more";
         lines.push(format!("  ENDS         {text}"));
     }
+    if draft.freed_names > 0 {
+        let names = count(draft.freed_names, "name of a lost key", "names of lost keys");
+        lines.push(format!("  FREES        {names}, for any new key to take"));
+    }
     if !draft.silent.is_empty() {
         let silent = render::nodes(roster, &draft.silent);
         lines.push(format!("  NO REPORT    from {silent}: what is held only there is left out"));

@@ -19,7 +19,7 @@ use quorate_client::{
     board::Papers,
 };
 use quorate_host::sync::lock;
-use quorate_types::{Cluster, Millis, NodeIndex, SignedOrder};
+use quorate_types::{Cluster, Millis, NodeIndex, SignedOrder, Terms};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -75,6 +75,9 @@ pub(super) async fn run(
         eprintln!("warning: a mandate may still name the node: {failure}");
         strict::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
     }
+    if matches!(options.shares.change, Change::Drain { .. } | Change::Follow) {
+        warn_of_waiting(operator).await;
+    }
     let begun = now();
     // A run that is killed, or loses its terminal, cannot give advice at its end.
     let is_long = submits && names.len() > options.concurrency();
@@ -101,6 +104,20 @@ pub(super) async fn run(
         false => "the same command again writes all orders again".into(),
     };
     report.failure(advice).map_or(Ok(report), Err)
+}
+
+/// Names the orders that cool off in a key's chain. A move neither adopts them nor waits for them.
+pub(crate) async fn warn_of_waiting(operator: &Operator) {
+    let orders = match Box::pin(operator.cooling_off()).await {
+        Ok(cooling) => cooling.orders,
+        Err(error) => return eprintln!("warning: the waiting orders are unknown: {error}"),
+    };
+    for waiting in orders.iter().filter(|waiting| waiting.is_open()) {
+        if waiting.announced().is_some_and(|order| Terms::stated(&order.action).is_some()) {
+            let (id, title) = (waiting.order.short(), &waiting.title);
+            eprintln!("warning: order {id} ({title}) must be made again if its key moves first");
+        }
+    }
 }
 
 /// Gives the mandates again that name a drained node, and warns of those that cannot follow.

@@ -38,7 +38,7 @@ pub(crate) async fn move_key(
     if !is_schedule {
         refuse_several_files(&name, &versions, how)?;
     }
-    let heads = operator.heads(Some(&name)).await?;
+    let heads = operator.key_heads(&name).await?;
     let mut chain = Chain::from_heads(&name, &heads)?;
     let cluster = operator.cluster();
     if let Some(file) = how.order.order_out.as_deref().filter(|_| versions.len() > 1) {

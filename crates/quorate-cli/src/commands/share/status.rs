@@ -72,20 +72,33 @@ pub(crate) async fn run(
         Box::pin(RefreshRule::read(&operator)),
     );
     let obstacles = obstacles?;
-    let versions = Status::survey_versions(&operator, versions?, &obstacles).await?;
+    let versions = versions?;
+    let unreachable = render::unreachable::warn(operator.client(), &versions).await;
+    let versions = Status::survey_versions(&operator, versions, &obstacles).await?;
     let (newest, heads) = (versions.last().map(|status| status.key.version()), heads?);
     let deletion = Some(state?).filter(|s| s.state.deletion.is_some());
     let cluster = operator.cluster();
     let rotation = RotationStatus::from_heads(&heads, newest);
     let rotation = rotation.map(|rotation| rotation.under(&heads, cluster.roster()));
     let ends = ends?;
-    Ok(StatusReport { cluster, versions, rotation, ends, rule, deletion, check: args.check })
+    Ok(StatusReport {
+        cluster,
+        versions,
+        unreachable,
+        rotation,
+        ends,
+        rule,
+        deletion,
+        check: args.check,
+    })
 }
 
 pub(crate) struct StatusReport {
     cluster: Arc<Cluster>,
     /// The versions, the newest last.
     versions: Vec<Status>,
+    /// The older versions that only silent nodes can hold.
+    unreachable: Vec<u32>,
     rotation: Option<RotationStatus>,
     /// The schedules that run out.
     ends: Vec<Finding>,
@@ -126,6 +139,7 @@ impl Render for StatusReport {
         joined([
             newest.json_with(rotation.unwrap_or_else(|| newest.coverage.schedule_json())),
             json!({ "schedule_ends": self.ends.iter().map(Finding::json).collect::<Value>() }),
+            json!({ "unreachable_versions": self.unreachable }),
             json!({ "older": older.iter().map(Status::json).collect::<Value>() }),
             self.deletion.as_ref().map(|state| json!({ "state": reported_json(state) })).into(),
         ])
@@ -133,6 +147,7 @@ impl Render for StatusReport {
 
     fn ends(&self) -> Option<Failure> {
         let versions = self.versions.iter().filter_map(Status::severity);
+        let versions = versions.chain(self.unreachable.iter().map(|_| Severity::Critical));
         let waits = self.rotation.as_ref().is_some_and(RotationStatus::waits);
         let ends = self.ends.iter().map(|end| end.severity);
         attention_for(versions.chain(waits.then_some(Severity::Warning)).chain(ends), self.check)
@@ -265,9 +280,10 @@ impl Status {
         let member = self.member(node).is_some();
         // Checked before the reply, which comes from the replacement and not from the member.
         if committee.member(node).is_some() && !member {
-            let text = "is another node than the one that held the share: `quorate cluster apply`; \
-                        in a renewal, `quorate cluster renew`";
-            return Some(text.into());
+            return Some(format!(
+                "is another node than the one that held the share: `quorate cluster replace {node}`; \
+                 in a renewal, `quorate cluster renew`; for the keys alone, `quorate cluster apply`"
+            ));
         }
         let is_awaited = quorate_types::absence::awaited(self.key.epoch()).contains(&node);
         let answer = match reply {

@@ -34,6 +34,7 @@ impl Owners {
         let key = client.key(name).await?;
         let cluster = client.cluster();
         let versions = client.versions(&key).await?;
+        render::unreachable::warn(client, &versions).await;
         let (exports, backups, dependence) = tokio::join!(
             Exports::read(client, &versions),
             Box::pin(backups::read_signed(client)),

@@ -80,8 +80,8 @@ function restartPolling() {
 function draw() {
   const state = latest.state && (latest.error ? asStale(latest.state) : latest.state);
   const raised = state ? alarms(state) : [];
-  const alarm = ({ view, text }) =>
-    h("p.notice.bad", h("strong", text, "."), " ", view !== route.view && h("a", { href: `#${view}` }, "Show"));
+  const alarm = ({ code, view, text }) =>
+    h("p.notice.bad", { title: code }, h("strong", text, "."), " ", view !== route.view && h("a", { href: `#${view}` }, "Show"));
   const interruption = interruptionText();
   update(element("notices"), interruption && h("p.notice.warn", interruption), raised.map(alarm));
   if (!state) {

@@ -30,7 +30,8 @@ export function boardFindings(state) {
   waiting.push(...(feeds.pending.data?.findings ?? []).map((finding) => ({ ...finding, view: "pending" })));
   const open = feeds.pending.data?.total;
   const text = `${count(open, "order")} ${open === 1 ? "is" : "are"} pending`;
-  return [...frozen, ...waiting, ...(open > 0 ? [{ severity: "notice", text, mend: "quorate order pending", view: "pending" }] : [])];
+  const inbox = { code: "orders_pending", severity: "notice", text, mend: "quorate order pending", view: "pending" };
+  return [...frozen, ...waiting, ...(open > 0 ? [inbox] : [])];
 }
 
 function silence(roster, nodes = []) {

@@ -10,27 +10,27 @@ import {
 /** The alarms that stand above every view, in the form of the cluster's findings. */
 export function alarms({ roster, feeds }) {
   const found = [];
-  const raise = (view, text, mend) => found.push({ severity: "critical", about: "alarms", view, text, mend });
+  const raise = (code, view, text, mend) => found.push({ code, severity: "critical", about: "alarms", view, text, mend });
   const { below = [], unread = [], kept } = feeds.uses.data ?? {};
   for (const log of unread.filter((log) => log.fault)) {
-    raise("uses", `The log of ${nodeName(roster, log.node)} does not verify`, KEEP_EVIDENCE);
+    raise("log_invalid", "uses", `The log of ${nodeName(roster, log.node)} does not verify`, KEEP_EVIDENCE);
   }
   for (const log of feeds.logs?.data?.filter((log) => log.alarm) ?? []) {
-    raise("evidence", `${nodeName(roster, log.node)} ${log.alarm}`, KEEP_EVIDENCE);
+    raise("log_tampered", "evidence", `${nodeName(roster, log.node)} ${log.alarm}`, KEEP_EVIDENCE);
   }
   if (below.length > 0) {
     const uses = `${below.length === kept ? "At least " : ""}${count(below.length, "use")}`;
     const mend = "ask the client whether the request failed; with its journal, quorate audit reconcile";
-    raise("uses", `${uses} logged by fewer nodes than the key's threshold`, mend);
+    raise("use_below_threshold", "uses", `${uses} logged by fewer nodes than the key's threshold`, mend);
   }
   const fallen = feeds.canaries.data?.filter((canary) => canaryTone(canary) === "bad") ?? [];
   for (const canary of fallen) {
     const mend = "ask the node's administrator why: quorate canary list";
-    raise("evidence", `The canary of ${nodeName(roster, canary.node)} is ${canary.state}`, mend);
+    raise("canary_not_valid", "evidence", `The canary of ${nodeName(roster, canary.node)} is ${canary.state}`, mend);
   }
   for (const [name, feed] of Object.entries(feeds)) {
     const mend = "compare with a console that asks the nodes themselves: quorate --direct console";
-    if (feed.state === "invalid") raise("overview", `Verification of the ${name} failed`, mend);
+    if (feed.state === "invalid") raise("verification_failed", "overview", `Verification of the ${name} failed`, mend);
   }
   return found;
 }
@@ -39,14 +39,14 @@ const KEEP_EVIDENCE = "keep the node's disk, and check the logs: quorate audit v
 
 /** Gaps in the evidence, in the form of the cluster's findings. */
 export function warnings({ roster, feeds }) {
-  const warning = (entries, problem, mend) => {
+  const warning = (code, entries, problem, mend) => {
     const names = entries?.map((entry) => nodeName(roster, entry.node)).join(", ");
-    return names ? [{ severity: "warning", text: `${problem} ${names}`, mend }] : [];
+    return names ? [{ code, severity: "warning", text: `${problem} ${names}`, mend }] : [];
   };
   const overdue = feeds.logs?.data?.filter((log) => log.overdue_at.length > 0);
   return [
-    ...warning(feeds.uses.data?.unread, "uses cannot be read from", "quorate audit query"),
-    ...warning(overdue, "witnesses lack a fresh checkpoint of", "quorate audit verify"),
+    ...warning("uses_unread", feeds.uses.data?.unread, "uses cannot be read from", "quorate audit query"),
+    ...warning("log_withheld", overdue, "witnesses lack a fresh checkpoint of", "quorate audit verify"),
   ];
 }
 

@@ -82,13 +82,13 @@ function worstCard(finding) {
   return h(
     `section.worst.${tone}`,
     { id: "worst", "aria-label": "The worst finding" },
-    h("p", status(tone, finding.severity), " · ", h("strong", sentence(finding.text))),
+    h("p", { title: finding.code }, status(tone, finding.severity), " · ", h("strong", sentence(finding.text))),
     h("p", h("strong", "What to do: "), cure(finding)),
   );
 }
 
 const findingItem = (finding) =>
-  h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
+  h("li", { title: finding.code }, h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
 
 /** The first line of `quorate doctor`. An old answer must not reassure. */
 function safety(feed) {

@@ -27,6 +27,7 @@ function refusals({ feeds }) {
   const [granted, refused] = totals(feeds.uses.data?.chart.bars.slice(-5) ?? []);
   if (refused < 10 || refused <= granted) return [];
   return [{
+    code: "many_refusals",
     severity: "warning",
     about: "refusals",
     text: `${number(refused)} of ${number(granted + refused)} requests were refused in the last 5 minutes`,

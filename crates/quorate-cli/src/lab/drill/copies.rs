@@ -5,7 +5,7 @@ use quorate_client::{IdentityKey, NodesTransport};
 use quorate_node::{
     Config,
     node::SeizedNode,
-    succession::{FORMER, RENEWED},
+    succession::{FORMER, RENEWED, next_identity},
 };
 use quorate_types::{Cluster, Endpoint, NodeEntry, cluster_bundle};
 use std::{
@@ -20,6 +20,8 @@ pub(super) struct Copies {
     pub(super) nodes: Vec<SeizedNode>,
     /// Copies of the old homes that renewals have left on these disks. They get no requests.
     former: Vec<SeizedNode>,
+    /// The next identities that were on these disks.
+    pub(super) successors: Vec<quorate_crypto::PublicKey>,
     scratch: Scratch,
 }
 
@@ -27,7 +29,7 @@ impl Copies {
     pub(super) fn new(parent: &Path) -> Result<Self, Failure> {
         let scratch = Scratch::create(parent, "quorate-drill-");
         let scratch = scratch.map_err(|e| Failure::io(parent.display(), &e))?;
-        Ok(Self { nodes: Vec::new(), former: Vec::new(), scratch })
+        Ok(Self { nodes: Vec::new(), former: Vec::new(), successors: Vec::new(), scratch })
     }
 
     /// Copies and starts a node, and lets it and the earlier copies vouch for one another.
@@ -48,6 +50,7 @@ impl Copies {
             // A started node stays in quarantine until its peers have vouched for it.
             new.vouch_for(other).and_then(|()| other.vouch_for(new)).map_err(Failure::new)?;
         }
+        self.successors.extend(next_identity(home).map(|(identity, _)| identity));
         let former = home.join(FORMER);
         if former.join(quorate_node::config::FILE).exists() {
             let copy = self.scratch.path().join(format!("{earlier}-{FORMER}"));

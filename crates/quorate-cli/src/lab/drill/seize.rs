@@ -122,8 +122,11 @@ async fn seize(
     let known =
         home.map(Home::cluster).filter(|own| own.roster().version > cluster.roster().version);
     let hauls = attacks.iter().map(|attack| &attack.haul);
-    let found: Vec<_> = copies.homes().map(|node| node.handle().entry()).collect();
-    let identities = SeizedIdentities::new(known.unwrap_or(&cluster), &found, hauls);
+    let newest = known.unwrap_or(&cluster).clone();
+    let successors = copies.successors.iter().filter_map(|next| newest.entry_of(next));
+    let found: Vec<_> =
+        copies.homes().map(|node| node.handle().entry()).chain(successors).collect();
+    let identities = SeizedIdentities::new(&newest, &found, hauls);
     let attacks = &attacks[..];
     Ok(Seizure { cluster, seized, attacks, identities, logged, args }.report())
 }

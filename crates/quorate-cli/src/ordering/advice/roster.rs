@@ -20,6 +20,7 @@ impl From<Refusal> for Failure {
             Refusal::LossUnknown(cause) => {
                 return Self::with_code(cause.exit_code(), message).diagnosed(cause.diagnostic());
             }
+            Refusal::Obstructed(_) => code::REFUSED,
             Refusal::BadChain(_) => code::VERIFICATION,
             Refusal::ShortKey(_) | Refusal::SealLost(_) | Refusal::LateOrdersUnknown(_) => {
                 code::NO_QUORUM

@@ -204,6 +204,7 @@ impl KeyBackups<'_> {
     fn progress(&self) -> String {
         match (self.backups.state(), self.backups.current_folder()) {
             (State::Paused(_), _) => "PAUSED: quorate cluster status says why".into(),
+            (_, None) if self.backups.unread.is_some() => "its content was not read".into(),
             (_, None) => "no coordinator reports whether it is complete".into(),
             (_, Some(folder)) => {
                 let has_all = folder.covered > 0 && folder.backed_up == folder.covered;

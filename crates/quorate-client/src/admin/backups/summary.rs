@@ -43,6 +43,9 @@ impl Backups {
     }
 
     fn age(&self, now: Millis) -> String {
+        if self.unread.is_some() {
+            return "its folder was not read".into();
+        }
         let Some(folder) = self.current_folder() else {
             return "no coordinator reports on its folder".into();
         };

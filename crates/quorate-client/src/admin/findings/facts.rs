@@ -28,7 +28,7 @@ pub fn node(status: &NodeStatus) -> Node {
 /// alone. The result is only shown.
 fn without_advice(status: &NodeStatus) -> String {
     let replace = format!(": quorate cluster replace {}", status.node);
-    let phrases = [&replace, ". Do not use it any more", "in quarantine for good: "];
+    let phrases = [&replace, " --invite", ". Do not use it any more", "in quarantine for good: "];
     phrases.into_iter().fold(status.detail.clone(), |shown, phrase| shown.replace(phrase, ""))
 }
 

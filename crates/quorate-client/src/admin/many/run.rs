@@ -87,6 +87,11 @@ impl Run {
         }
         // After a failure the key's turn tries again, and reports the cause.
         let early = self.versions(&name).await.ok();
+        let unreachable =
+            self.operator.client().unreachable_versions(early.as_deref().unwrap_or_default());
+        let unreachable = Box::pin(unreachable).await.into_iter();
+        notices
+            .extend(unreachable.map(|version| Notice::VersionUnreachable(name.clone(), version)));
         // Skipped keys take no turn, so a resumed run soon reaches the rest.
         if early.as_ref().is_some_and(|versions| versions.iter().all(|key| self.many.skips(key))) {
             return Ok(result);
@@ -96,7 +101,7 @@ impl Run {
         // The heads are read only now, since an order that follows an outdated one forks the chain.
         let heads = {
             let _turn = self.head_lookups.acquire().await;
-            self.operator.heads(Some(&name)).await?
+            self.operator.key_heads(&name).await?
         };
         let chain = Chain::from_heads(&name, &heads)?;
         let mut versions = match early {
@@ -148,6 +153,7 @@ impl Run {
                 order => order?,
             };
             let Some(order) = order else { continue };
+            notices.append(&mut chain.changes);
             self.give(admin, &order, result, notices).await?;
         }
         // Only a new order ends a schedule, so a skipped key keeps its own.

@@ -70,6 +70,9 @@ pub enum RosterChangeError {
         /// Each member that stays and does not count, with the reason.
         reasons: Vec<String>,
     },
+    /// A renewal would be unsafe, or could not finish. The text names the way forward.
+    #[error("{0}")]
+    Obstructed(String),
     /// The nodes cannot be asked for their shares.
     #[error("cannot find out whether this would lose keys: {0}")]
     LossUnknown(Error),

@@ -99,9 +99,13 @@ impl Risks {
         // The audit misses an epoch that only silent members know, and the list may still name it.
         for key in keys.iter().filter(|key| !key.is_destroyed()) {
             let is_unknown = |hint: &VersionHint<'_>| {
+                // A creation that has failed for a lost node must not keep that node in the roster.
+                let has_shares = key.is_created() || hint.epoch != 0 || !key.serving.is_empty();
+                let enough = if has_shares { 1 } else { hint.threshold.max(1) as usize };
+                let hiding = hint.committee.iter().filter(|n| may_hide(**n, &audit, &obstacles));
                 audited.get(&(&*key.name, hint.version)).is_none_or(|epoch| *epoch < hint.epoch)
                     && hint.committee.iter().any(|node| leaving.contains(node))
-                    && hint.committee.iter().any(|node| may_hide(*node, &audit, &obstacles))
+                    && hiding.count() >= enough
             };
             if key.versions(&obstacles).iter().any(is_unknown) {
                 risks.keys.push(KeyAtRisk { key: key_name(&key.name)?, version: None });

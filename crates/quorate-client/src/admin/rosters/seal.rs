@@ -6,7 +6,8 @@ use crate::{
     error::Error,
     operator::{EarlierReleases, Operator, SealDraft},
 };
-use quorate_types::{Hash, Roster, VerifiedOrder, authority::seal::changes_signers};
+use quorate_recovery::is_lost_name;
+use quorate_types::{Hash, KeyName, Roster, VerifiedOrder, authority::seal::changes_signers};
 use std::collections::BTreeSet;
 
 /// What a roster's seal decides, or why it has none. Without a seal, former operators and nodes can
@@ -59,6 +60,7 @@ impl SealState {
 pub(super) struct Exceptions {
     adopted: Vec<String>,
     excepted: Vec<String>,
+    freed: BTreeSet<KeyName>,
     earlier: EarlierReleases,
 }
 
@@ -81,6 +83,11 @@ impl NextRoster {
     /// Seals although fewer than its threshold of this key's nodes answer.
     pub fn seal_excepting(&mut self, key: &str) {
         self.explicit_seal.get_or_insert_default().excepted.push(key.to_owned());
+    }
+
+    /// Seals, and lets any new key take the name of one that a recovery has lost.
+    pub fn seal_freeing(&mut self, name: KeyName) {
+        self.explicit_seal.get_or_insert_default().freed.insert(name);
     }
 
     /// Seals although a node or a coordinator states an earlier release. A node that really runs one
@@ -166,7 +173,10 @@ async fn drafted(
     let is_named = |hash: &Hash, named: &String| hash.to_string().starts_with(named);
     let adopts = |hash: &Hash| adopted.iter().any(|a| is_named(hash, a));
     let earlier = explicit.map(|seal| seal.earlier).unwrap_or_default();
-    let draft = operator.draft_seal_with(next, &adopts, earlier).await?;
+    let mut draft = operator.draft_seal_with(next, &adopts, earlier).await?;
+    for name in explicit.into_iter().flat_map(|seal| &seal.freed) {
+        draft.free_name(name).map_err(RosterChangeError::Invalid)?;
+    }
     // A mistyped hash must not look like an adoption.
     let is_found = |named: &&String| draft.entries().any(|hash| is_named(hash, named));
     if let Some(named) = adopted.iter().find(|named| !is_found(named)) {
@@ -194,7 +204,8 @@ pub(super) async fn review(operator: &Operator, next: &Roster) -> SealState {
 
 async fn compare(operator: &Operator, next: &Roster) -> Result<SealState, Error> {
     let sealed = operator.sealed_entries(next.nonce).await?;
-    let own = redraft(operator, next, &sealed).await?;
+    let mut own = redraft(operator, next, &sealed).await?;
+    own.freed_names = own.entries().filter(|e| is_lost_name(e) && !sealed.contains(e)).count();
     let known: BTreeSet<&Hash> = own.entries().collect();
     let previous = operator.cluster().sealing_roster().nonce;
     let previous = operator.sealed_entries(previous).await.unwrap_or_default();

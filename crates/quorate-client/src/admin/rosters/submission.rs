@@ -1,8 +1,8 @@
 //! Reviews and submits a chain that ends in a new roster. Nodes may have failed since it was written.
 
-use super::{Admin, RosterChangeError, RosterDraft, seal};
+use super::{Admin, KeyAtRisk, RosterChangeError, RosterDraft, seal};
 use crate::{admin::Notice, error::Error};
-use quorate_types::{Cluster, Format, NodeIndex, Roster, RosterChain, SignedRoster};
+use quorate_types::{Cluster, Format, Millis, NodeIndex, Roster, RosterChain, SignedRoster};
 use std::sync::Arc;
 
 /// The losses that an operator accepts in a roster that is already written; none by default.
@@ -13,6 +13,8 @@ pub struct RosterConsent {
     pub accept_lost_keys: bool,
     /// Void the orders that leaving operators have signed since the roster was written.
     pub void_late_orders: bool,
+    /// Renew a node although, with others away, a key then has no spare share.
+    pub accept_no_spare: bool,
 }
 
 /// A roster that the cluster has taken.
@@ -72,7 +74,18 @@ impl Admin<'_> {
         consent: RosterConsent,
     ) -> Result<(), RosterChangeError> {
         self.catch_up_for(chain).await?;
-        self.guard_chain(chain, consent).await?;
+        let without_spare = self.guard_chain(chain, consent).await?;
+        if let Some(next) = last_roster(chain) {
+            let is_renewal = match Box::pin(self.operator.is_renewal(&next)).await {
+                // Such a roster can be submitted while no node is up.
+                Err(_) if consent.accept_lost_keys => false,
+                known => known?,
+            };
+            let unaccepted = if consent.accept_no_spare { &[] } else { &without_spare[..] };
+            if is_renewal {
+                Box::pin(self.check_renewal(&next, false, unaccepted)).await?;
+            }
+        }
         match last_roster(chain).filter(|_| !consent.void_late_orders) {
             Some(next) => seal::refuse_outdated(self.operator, &next).await,
             None => Ok(()),
@@ -109,19 +122,21 @@ impl Admin<'_> {
         if ends_fork_with_same_nodes(chain) { Ok(()) } else { self.catch_up().await }
     }
 
-    /// Refuses a chain that could lose a key, or fork from a recovery.
+    /// Refuses a chain that could lose a key, or fork from a recovery. Returns the versions that it
+    /// leaves without a spare member.
     async fn guard_chain(
         &self,
         chain: &[SignedRoster],
         consent: RosterConsent,
-    ) -> Result<(), RosterChangeError> {
+    ) -> Result<Vec<KeyAtRisk>, RosterChangeError> {
         last_roster(chain).map_or(Ok(()), |next| self.refuse_pledged(&next))?;
         let newest = self.operator.cluster().roster_hash();
         if let Some(next) = last_roster(chain).filter(|next| next.previous == newest) {
+            check_date(&next, self.now())?;
             self.keep_owner_rule(&next).await?;
         }
         if consent.accept_lost_keys || ends_fork_with_same_nodes(chain) {
-            return Ok(());
+            return Ok(Vec::new());
         }
         // A roster that is already current takes no further node away, and the delivery reports a
         // chain without a valid one. The end of a fork can replace a longer chain.
@@ -131,8 +146,8 @@ impl Admin<'_> {
             None => true,
         };
         match last_roster(chain).filter(is_new) {
-            Some(next) => self.refuse_lost_keys(&next).await.map(drop),
-            None => Ok(()),
+            Some(next) => self.refuse_lost_keys(&next).await,
+            None => Ok(Vec::new()),
         }
     }
 
@@ -158,6 +173,21 @@ impl Admin<'_> {
             Err(error) => (Vec::new(), Some(error)),
         }
     }
+}
+
+/// Refuses a roster from the future. Its date gives new identities their age, and a renewal's moves
+/// their validity.
+fn check_date(next: &Roster, now: Millis) -> Result<(), RosterChangeError> {
+    /// The milliseconds by which an author's clock may be ahead.
+    const MAX_AHEAD: u64 = 60 * 60 * 1000;
+    if next.written_at <= now.plus(MAX_AHEAD) {
+        return Ok(());
+    }
+    Err(RosterChangeError::Invalid(format!(
+        "the roster is dated {}, and this computer's clock shows {now}: correct this clock, or have \
+         its author correct theirs and write it again",
+        next.written_at
+    )))
 }
 
 fn ends_fork(chain: &[SignedRoster]) -> bool {

@@ -5,6 +5,7 @@ use crate::{
     backup::{BackupError, proposal::signers},
     disk::volumes::{self, EXTENSION, read_volumes},
 };
+use quorate_board::lasting::Lasting;
 use quorate_crypto::PublicKey;
 use quorate_host::durable;
 use quorate_recovery::{
@@ -27,6 +28,8 @@ pub struct Restore {
     dir: PathBuf,
     files: Remains,
     consent: Consent,
+    /// The lasting postings that the plan's signatures cover.
+    postings: Vec<Lasting>,
     damaged: Vec<PathBuf>,
 }
 
@@ -68,8 +71,14 @@ impl Restore {
         let mut files = Remains::default();
         let damaged = read_volumes(dir, &mut files).map_err(BackupError::at(dir))?;
         let damaged: Vec<PathBuf> = damaged.into_iter().map(|file| file.path).collect();
-        match (Consent::read(&files, now), damaged.first()) {
-            (Ok(consent), _) => Ok(Self { dir: dir.to_owned(), files, consent, damaged }),
+        let read = Consent::read(&files, now).and_then(|consent| {
+            let postings = consent.sources(&files)?.all().collect();
+            Ok((consent, postings))
+        });
+        match (read, damaged.first()) {
+            (Ok((consent, postings)), _) => {
+                Ok(Self { dir: dir.to_owned(), files, consent, postings, damaged })
+            }
             (Err(error @ ConsentError::Plan(_)), Some(file)) => {
                 Err(BackupError::Invalid(format!("{} is damaged, and {error}", file.display())))
             }
@@ -135,8 +144,12 @@ impl Restore {
     pub fn deal(&self, seed: &Seed, digits: &str, now: Millis) -> Result<Dealt, BackupError> {
         self.check_digits(digits)?;
         let cluster = self.consent.cluster();
-        quorate_board::owner::check_recovery(cluster, cluster.roster(), self.files.all())
-            .map_err(|error| BackupError::Invalid(error.to_string()))?;
+        quorate_board::owner::check_recovery(
+            cluster,
+            cluster.roster(),
+            self.postings.iter().cloned(),
+        )
+        .map_err(|error| BackupError::Invalid(error.to_string()))?;
         let key = seed.public();
         let papers = self.papers();
         let (account, name) = self.place(&papers, &key)?;

@@ -4,7 +4,7 @@ use super::Inbox;
 use crate::{
     admin::{Admin, internal::outdated},
     backup::Backups,
-    board::{Papers, Pending, Reading, Stage},
+    board::{Board, Papers, Pending, Reading, Stage},
     error::{Error, released::NO_PENDING_ORDER},
 };
 use futures_util::{StreamExt, future::join_all, stream};
@@ -25,7 +25,8 @@ use std::{
 pub struct PendingOrders {
     /// The orders, the oldest first. Finished ones stay until they expire.
     pub orders: Vec<Pending>,
-    /// The nodes that gave no signed list. An order that only they hold is missing.
+    /// The nodes that gave no signed list, or not all that it names. An order that only they hold is
+    /// missing.
     pub silent: Vec<NodeIndex>,
 }
 
@@ -55,14 +56,24 @@ impl Inbox<'_> {
     /// # Errors
     /// [`Error::Invalid`] if there is none, or more than one.
     pub async fn find(&self, id: &str) -> Result<Pending, Error> {
+        Ok(self.find_on_board(id).await?.0)
+    }
+
+    /// Does [`Self::find`], and also returns the sections that it has read. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Self::find`].
+    #[doc(hidden)]
+    pub async fn find_on_board(&self, id: &str) -> Result<(Pending, Board), Error> {
         let id = id.to_ascii_lowercase();
         if id.len() < 4 || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return Err(Error::Invalid("an order's ID has at least 4 hexadecimal digits".into()));
         }
-        let mut found = self.read().await?.orders;
+        let board = self.sections().await?;
+        let mut found = self.read_from(&Vec::from_iter(board.values())).await.orders;
         found.retain(|p| [p.id, p.proposal()].iter().any(|hash| hash.to_string().starts_with(&id)));
         match (found.pop(), found.len()) {
-            (Some(pending), 0) => Ok(self.completed(pending).await),
+            (Some(pending), 0) => Ok((self.completed(pending).await, board)),
             (Some(_), others) => Err(Error::Invalid(format!(
                 "{} orders begin with {id}: give more digits",
                 others + 1
@@ -74,14 +85,18 @@ impl Inbox<'_> {
     }
 
     pub(crate) async fn read(&self) -> Result<PendingOrders, Error> {
+        let board = self.sections().await?;
+        Ok(self.read_from(&Vec::from_iter(board.values())).await)
+    }
+
+    async fn sections(&self) -> Result<Board, Error> {
         let client = self.operator.client();
         // A newer roster makes orders stale. The readings report an outage.
         let _ = client.refresh_roster().await;
         let is_operator = self.operator.reads_all();
         let sections = Section::ALL.into_iter().filter(|s| is_operator || *s == Section::Uses);
-        let readings = join_all(sections.map(|section| client.read_board(section, None))).await;
-        let readings = readings.into_iter().collect::<Result<Vec<_>, _>>()?;
-        Ok(self.read_from(&Vec::from_iter(&readings)).await)
+        let read = |section| async move { Ok((section, client.read_board(section, None).await?)) };
+        join_all(sections.map(read)).await.into_iter().collect()
     }
 
     /// Does [`Self::read`] with the sections at hand.
@@ -100,7 +115,7 @@ impl Inbox<'_> {
         let (mut all, mut silent) = (Sheet::default(), BTreeSet::new());
         for reading in readings {
             all.0.extend(reading.sheet().0);
-            silent.extend(reading.silent.keys().filter(|_| !reading.is_unknown()));
+            silent.extend(reading.unheard().into_iter().filter(|_| !reading.is_unknown()));
         }
         let (cluster, now) = (self.operator.cluster(), self.now());
         let (mut replies, freezes) = (Replies::index(&all), Freezes::new(&all));

@@ -43,7 +43,7 @@ impl Admin<'_> {
             mandate.revision = revision.unwrap_or(mandate.revision).saturating_add(1);
             mandate.danger_concentrated |= new.tolerance.danger_concentrated;
             mandate.acknowledge_fragile |= new.tolerance.acknowledge_fragile;
-            self.check_seats(&mandate)?;
+            self.check_seats(&mandate, self.operator.cluster().roster())?;
             notices.push(Notice::Mandate(mandate));
         }
         Ok(notices)

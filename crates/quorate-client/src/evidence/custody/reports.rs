@@ -30,14 +30,26 @@ impl Operator {
         Ok(reports.into_values().filter_map(|report| report.body.0).min_by_key(|dated| dated.since))
     }
 
-    /// Returns the forks that each of these nodes reports under its signature.
+    /// Returns the forks that each of these nodes reports under its signature. In each, the order that
+    /// more nodes hold is the kept one, since the reporting node is often alone with its own.
     pub(crate) async fn open_forks(
         &self,
         nodes: &[NodeIndex],
     ) -> Result<BTreeMap<NodeIndex, ForkReport>, Error> {
         let question = ForkQuery { nonce: rand::random() }.to_bytes();
         let reports = self.signed_reports::<ForkReport>(&question, nodes).await?;
-        Ok(reports.into_iter().map(|(node, report)| (node, report.body)).collect())
+        let mut reports: BTreeMap<_, _> =
+            reports.into_iter().map(|(node, report)| (node, report.body)).collect();
+        let forks = reports.values().flat_map(|report| &report.0);
+        let sides: Vec<_> = forks.flat_map(|fork| [fork.kept, fork.refused]).collect();
+        let holders = Box::pin(self.acknowledgements(&sides)).await?;
+        let votes = |order| holders.get(&order).into_iter().flatten().count();
+        for fork in reports.values_mut().flat_map(|report| &mut report.0) {
+            if votes(fork.refused) > votes(fork.kept) {
+                std::mem::swap(&mut fork.kept, &mut fork.refused);
+            }
+        }
+        Ok(reports)
     }
 
     /// Returns the answers that these nodes sign to a question with a nonce. Fails if there is none.

@@ -5,7 +5,7 @@ use crate::error::Error;
 use futures_util::future::try_join_all;
 use quorate_control::assemble::Inventory;
 use quorate_types::{
-    NodeIndex,
+    NodeIndex, Part, Reader, Revised,
     authority::query::{About, Acknowledgement, Committees, Setup},
 };
 use std::collections::BTreeMap;
@@ -20,9 +20,14 @@ impl Operator {
         let lists =
             try_join_all(there.clone().into_iter().map(|node| self.inventory(node))).await?;
         let mut all = Inventory::default();
-        for (node, entries) in there.into_iter().zip(lists) {
-            all.answered.extend(entries.is_some().then_some(node));
-            for entry in entries.into_iter().flatten().filter(|entry| !entry.is_held) {
+        for (node, list) in there.into_iter().zip(lists) {
+            let Some((entries, narrowed)) = list else { continue };
+            all.answered.insert(node);
+            for subject in narrowed.iter().flat_map(|bytes| Revised::read(&mut Reader::new(bytes)))
+            {
+                all.narrowed.entry(subject).or_default().insert(node);
+            }
+            for entry in entries.into_iter().filter(|entry| !entry.is_held) {
                 let holders = match entry.epoch {
                     Some(epoch) => {
                         all.versions.entry(epoch.key).or_default().entry(epoch.version).or_default()

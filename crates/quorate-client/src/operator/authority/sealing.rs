@@ -2,6 +2,7 @@
 
 use super::{Answers, Operator, explain};
 use crate::{error::Error, timing::CALL_TIMEOUT};
+use quorate_recovery::{is_lost_name, lost_name};
 use quorate_rpc::{
     Deadline, FaultKind,
     v1::{AskNodesRequest, PutSealRequest, SealRequest},
@@ -35,6 +36,8 @@ pub struct SealDraft {
     pub short_keys: BTreeSet<KeyName>,
     /// Whether the cluster has no seal yet, so that this one ends the first ECDSA engine.
     pub is_first: bool,
+    /// The number of lost keys whose names the roster gives up.
+    pub freed_names: usize,
     seal: Seal,
 }
 
@@ -72,6 +75,17 @@ impl SealDraft {
     /// Iterates over the hashes that the seal has.
     pub fn entries(&self) -> impl Iterator<Item = &Hash> {
         self.seal.entries()
+    }
+
+    /// Ends the reservation of a lost key's name.
+    pub(crate) fn free_name(&mut self, name: &KeyName) -> Result<(), String> {
+        let mut entries: BTreeSet<Hash> = self.entries().copied().collect();
+        if !entries.remove(&lost_name(name)) {
+            return Err(format!("{name} is not reserved for a lost key"));
+        }
+        self.seal = Seal::new(&entries).map_err(|error| error.to_string())?;
+        self.freed_names += 1;
+        Ok(())
     }
 }
 
@@ -143,7 +157,8 @@ impl Operator {
         // If the previous seal is lost, the nodes' reports alone make the new one.
         let previous = self.whole_seal(cluster.seal()).await.unwrap_or_else(|_| cluster.seal());
         // Two silent nodes may be all that is left of a committee, whose keys must stay sealed.
-        let kept = previous.entries().filter(|_| silent.len() >= 2).copied().collect();
+        let kept =
+            previous.entries().filter(|e| silent.len() >= 2 || is_lost_name(e)).copied().collect();
         let mut sealing = Sealing {
             next,
             previous: &previous,
@@ -184,7 +199,14 @@ impl Operator {
         let short_keys = self.examine_epochs(&mut sealing, &epochs, &reports, &silent).await?;
         let seal = Seal::new(&sealing.entries).map_err(|e| Error::Invalid(e.to_string()))?;
         let is_first = !cluster.has_seal();
-        Ok(SealDraft { differences: sealing.differences, silent, short_keys, is_first, seal })
+        Ok(SealDraft {
+            differences: sealing.differences,
+            silent,
+            short_keys,
+            is_first,
+            freed_names: 0,
+            seal,
+        })
     }
 
     /// Stores a seal at the nodes, which must have it before they get its roster.
@@ -280,7 +302,7 @@ impl Operator {
         }
         let mut reports = Reports::new();
         for node in answered.by.keys().copied().collect::<Vec<_>>() {
-            let Some(entries) = self.inventory(node).await? else {
+            let Some((entries, _)) = self.inventory(node).await? else {
                 answered.by.remove(&node);
                 continue;
             };
@@ -313,19 +335,21 @@ impl Operator {
         false
     }
 
+    /// Reads a node's inventory, and the unsigned attachments of its first page.
     pub(super) async fn inventory(
         &self,
         node: NodeIndex,
-    ) -> Result<Option<BTreeSet<Entry>>, Error> {
-        let mut entries = BTreeSet::new();
+    ) -> Result<Option<(BTreeSet<Entry>, Vec<Vec<u8>>)>, Error> {
+        let (mut entries, mut attached) = (BTreeSet::new(), None);
         let mut cursor = Vec::new();
         for _ in 0..MAX_PAGES {
             let mut answers =
                 self.ask_nodes::<Inventory>(About::Inventory(cursor), Some(node)).await?;
             let Some(page) = answers.by.remove(&node) else { break };
             entries.extend(page.entries);
+            attached.get_or_insert(answers.attached);
             if page.next.is_empty() {
-                return Ok(Some(entries));
+                return Ok(Some(entries).zip(attached));
             }
             cursor = page.next;
         }

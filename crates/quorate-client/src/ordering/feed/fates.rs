@@ -124,7 +124,7 @@ fn about_backups(papers: &Papers, cluster: &Cluster) -> Vec<Decision> {
 fn node_freezes(reading: &Reading, cluster: &Cluster) -> Vec<Decision> {
     let mut all = Vec::new();
     for node in &cluster.roster().nodes {
-        let stated = reading.by.get(&node.index).map(|l| OwnFreezes::from_bytes(&l.body.annex));
+        let stated = reading.by.get(&node.index).map(|l| OwnFreezes::from_annex(&l.body.annex));
         for freeze in stated.into_iter().flatten().flat_map(|stated| stated.0) {
             // It is no posting, so only readers give it a hash.
             let mut bytes = OwnFreezes(vec![freeze.clone()]).to_bytes();

@@ -5,12 +5,14 @@ use super::{
     sources::{Sources, read_section},
 };
 use crate::{
-    board::{CoolingOff, Inbox, Pending, Stage, Waiting},
+    board::{Board, CoolingOff, Inbox, Papers, Pending, Stage, Waiting},
     error::Error,
+    observe::MAX_EXPLAINED,
     ordering::Ordering,
     timing::{BOARD_TIMEOUT, VETO_PATIENCE},
 };
 use quorate_board::{Section, inbox::Replies};
+use quorate_control::rows::Row;
 use quorate_types::{
     Cluster, Hash, Millis,
     history::{HashPrefix, Topic},
@@ -25,41 +27,79 @@ impl Ordering<'_> {
     /// [`Error::Invalid`] for fewer than four digits, or if they fit several; otherwise as
     /// [`Self::history`].
     pub async fn find(&self, id: &str) -> Result<History, Error> {
+        Ok(self.look_up(id, 0).await?.0)
+    }
+
+    /// Does [`Self::find`], and says what the decisions change that can still take effect. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// As [`Self::find`].
+    #[doc(hidden)]
+    pub async fn find_explained(&self, id: &str) -> Result<(History, Vec<Row>), Error> {
+        self.look_up(id, MAX_EXPLAINED).await
+    }
+
+    async fn look_up(&self, id: &str, explained: usize) -> Result<(History, Vec<Row>), Error> {
         let (prefix, mut found) = (parse(id)?, History::default());
         found.add_orders(self.operator.history(&[Topic::Order(prefix.clone())]).await?, self);
         let mut meanings: BTreeSet<_> =
             found.decisions.iter().map(|order| vec![order.id]).collect();
         // The eight digits that lists print fit no second decision by chance.
         if !self.reads_all() || (!meanings.is_empty() && id.len() >= 8) {
-            return only(meanings, id).map(|_| found);
+            return only(meanings, id).map(|_| (found, Vec::new()));
         }
         let blank = Sources::default();
         let (sources, proposals) =
             tokio::join!(Sources::read(self.operator, &blank, true), self.proposals());
-        let (cluster, others) = (self.operator.cluster(), sources.decisions());
+        let (cluster, mut others) = (self.operator.cluster(), sources.decisions());
         for decision in &others {
             let posted = decision.held().is_some_and(|held| prefix.matches(&held.posting.hash()));
             meanings.extend((posted || prefix.matches(&decision.id)).then(|| vec![decision.id]));
         }
         meanings.extend(proposed(&proposals, &prefix, &cluster));
         let ids = only(meanings, id)?;
+        found.gaps = sources.gaps(None);
+        found.gaps.retain(|gap| gap.is_outage || ids.is_empty());
+        others.retain(|decision| ids.contains(&decision.id));
+        // Which of these are still open shows only later. To explain them then would cost a round.
+        let proposal = proposal_of_rest(&proposals, &ids, &others, &cluster);
+        let proposal = proposal.map(|pending| from_pending(pending, &cluster, sources.now));
+        let open = others.iter().chain(&proposal).filter_map(|d| Some((d.id, open_papers(d)?)));
+        let (open, papers): (Vec<Hash>, Vec<Papers>) = open.take(explained).unzip();
+        let board = if papers.is_empty() { Board::new() } else { sources.live };
+        let (completed, rows) = tokio::join!(
+            Box::pin(self.add_decisions(&mut found, &ids, others, &proposals)),
+            Box::pin(self.operator.explain(&papers, board))
+        );
+        completed?;
+        let is_open = |id| found.decisions.iter().any(|d| d.id == id && open_papers(d).is_some());
+        let rows = open.into_iter().zip(rows).filter(|(id, _)| is_open(*id));
+        let rows = rows.flat_map(|(_, rows)| rows).collect();
+        Ok((found, rows))
+    }
+
+    /// Adds the decisions with these IDs: applied orders, else those on the board, else their proposal.
+    async fn add_decisions(
+        &self,
+        found: &mut History,
+        ids: &[Hash],
+        posted: Vec<Decision>,
+        proposals: &[Pending],
+    ) -> Result<(), Error> {
         if found.decisions.is_empty() && !ids.is_empty() {
             let topics: Vec<_> = ids.iter().map(|id| Topic::Order((*id).into())).collect();
             found.add_orders(self.operator.history(&topics).await?, self);
         }
-        found.decisions.extend(others.into_iter().filter(|decision| ids.contains(&decision.id)));
+        found.decisions.extend(posted);
         found.merge();
-        found.note_replies(&proposals);
-        let lacking = ids.iter().find(|id| found.decisions.iter().all(|known| known.id != **id));
-        let has_it = |p: &Pending| lacking.is_some_and(|id| p.papers.hashes(&cluster).contains(id));
-        let pending = proposals.into_iter().filter(has_it).min_by_key(|p| p.stage.is_finished());
-        if let Some(pending) = pending {
+        found.note_replies(proposals);
+        let cluster = self.operator.cluster();
+        if let Some(pending) = proposal_of_rest(proposals, ids, &found.decisions, &cluster) {
             let pending = Box::pin(Inbox::new(self.operator).completed(pending)).await;
-            found.decisions.push(from_pending(pending, &cluster, sources.now));
+            found.decisions.push(from_pending(pending, &cluster, self.admin.now()));
         }
-        found.gaps = sources.gaps(None);
-        found.gaps.retain(|gap| gap.is_outage || ids.is_empty());
-        Ok(found)
+        Ok(())
     }
 
     /// Like [`Self::find`], among what has entered its cooling-off. It needs no coordinator. Of a set,
@@ -99,15 +139,33 @@ impl Ordering<'_> {
     /// # Errors
     /// As [`Self::find_waiting`], for less than a whole hash.
     pub async fn find_for_veto(&self, id: &str) -> Result<Vec<Hash>, Error> {
-        let hashes = |found: Vec<Waiting>| found.iter().map(|waiting| waiting.order).collect();
+        Ok(self.find_veto_targets(id).await?.0)
+    }
+
+    /// Does [`Self::find_for_veto`], and also returns what it has seen waiting, and the sections of the
+    /// board that show it. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Self::find_for_veto`].
+    #[doc(hidden)]
+    pub async fn find_veto_targets(
+        &self,
+        id: &str,
+    ) -> Result<(Vec<Hash>, CoolingOff, Board), Error> {
         let prefix = parse(id)?;
         let soon = Box::pin(self.operator.cooling_off_within(Some(VETO_PATIENCE)));
-        if let Ok(Ok(state)) = tokio::time::timeout(3 * VETO_PATIENCE, soon).await {
-            let mut meanings = announced(&state, &prefix);
-            if let (Some(found), true) = (meanings.pop_first(), meanings.is_empty()) {
-                return Ok(found);
-            }
-        }
+        let read = tokio::time::timeout(3 * VETO_PATIENCE, soon).await;
+        let (state, board) = read.ok().and_then(Result::ok).unwrap_or_default();
+        let mut meanings = announced(&state, &prefix);
+        let orders = match (meanings.pop_first(), meanings.is_empty()) {
+            (Some(found), true) => found,
+            _ => Box::pin(self.find_patiently(id, prefix)).await?,
+        };
+        Ok((orders, state, board))
+    }
+
+    async fn find_patiently(&self, id: &str, prefix: HashPrefix) -> Result<Vec<Hash>, Error> {
+        let hashes = |found: Vec<Waiting>| found.iter().map(|waiting| waiting.order).collect();
         let Ok(whole) = prefix.whole_bytes().try_into().map(Hash) else {
             return self.find_waiting(id).await.map(hashes);
         };
@@ -146,6 +204,30 @@ impl Ordering<'_> {
         }
         all
     }
+}
+
+/// Returns the papers of a decision that can still take effect.
+fn open_papers(decision: &Decision) -> Option<Papers> {
+    match &decision.content {
+        Content::Proposal(pending) if !pending.stage.is_finished() => Some(pending.papers.clone()),
+        Content::Posting(held) if matches!(decision.fate, Fate::Proposed | Fate::Waiting) => {
+            Some(Papers::Posting(held.posting.clone()))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the proposal that has the first of some IDs for which no decision is known.
+fn proposal_of_rest(
+    proposals: &[Pending],
+    ids: &[Hash],
+    known: &[Decision],
+    cluster: &Cluster,
+) -> Option<Pending> {
+    let lacking = ids.iter().find(|id| known.iter().all(|decision| decision.id != **id))?;
+    let having =
+        proposals.iter().filter(|pending| pending.papers.hashes(cluster).contains(lacking));
+    having.min_by_key(|pending| pending.stage.is_finished()).cloned()
 }
 
 /// Returns what a prefix can mean among the orders that have entered their cooling-off.

@@ -2,6 +2,7 @@
 
 use super::Gap;
 use crate::{
+    board::Board,
     operator::Operator,
     timing::{BOARD_TIMEOUT, COOLING_DETOUR},
 };
@@ -19,8 +20,6 @@ use std::{
     sync::Arc,
 };
 use tokio::time::timeout;
-
-type Board = BTreeMap<Section, Reading>;
 
 /// The nodes' signed answers at one time. The default has none.
 #[derive(Default)]

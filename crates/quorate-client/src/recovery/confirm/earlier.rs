@@ -6,7 +6,7 @@
 use super::late::LateFinds;
 use crate::recovery::Folder;
 use quorate_recovery::{Recovery, Remains, is_hold};
-use quorate_types::{Cluster, Hash, KeyName, SetKeyState, VerifiedOrder};
+use quorate_types::{Cluster, Disabled, Hash, KeyName, SetKeyState, VerifiedOrder};
 use std::collections::BTreeSet;
 
 /// The earlier recoveries among an operator's sources.
@@ -46,6 +46,23 @@ impl Earlier {
         key: &KeyName,
     ) -> Option<[SetKeyState; 2]> {
         self.origin(recovery, late, key).map(|(recovery, late)| late.states(recovery, key))
+    }
+
+    /// Returns the last version that operators had disabled, if a mandate's holder had disabled later ones.
+    pub(super) fn holders_bound(
+        &self,
+        recovery: &Recovery,
+        late: &LateFinds,
+        key: &KeyName,
+    ) -> Option<u16> {
+        let (recovery, late) = self.origin(recovery, late, key)?;
+        let survey = recovery.plan().survey();
+        let last = match survey.state(key).disabled {
+            Disabled::Versions(versions) => versions.last()?.get(),
+            Disabled::All => u32::MAX,
+        };
+        let bound = survey.last_disabled_by_operators(key, &late.about_state(key))?;
+        (last > u32::from(bound)).then_some(bound)
     }
 
     /// Returns whether this plan doubts a key, or the plan of its oldest unconfirmed hold did.

@@ -61,9 +61,11 @@ impl LateFinds {
     pub(super) fn states(&self, recovery: &Recovery, key: &KeyName) -> [SetKeyState; 2] {
         let survey = recovery.plan().survey();
         // A late find can only narrow, so it counts whichever operators have signed it.
-        let late: Vec<_> =
-            self.states.iter().filter(|o| o.order().action.key() == Some(key)).collect();
-        [survey.state(key), survey.state_with(key, &late)]
+        [survey.state(key), survey.state_with(key, &self.about_state(key))]
+    }
+
+    pub(super) fn about_state(&self, key: &KeyName) -> Vec<&VerifiedOrder> {
+        self.states.iter().filter(|order| order.order().action.key() == Some(key)).collect()
     }
 
     /// Returns whether a late find has changed a key's state under this roster version or a later one.

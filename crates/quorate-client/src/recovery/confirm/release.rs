@@ -39,11 +39,13 @@ pub(super) async fn lifted(
 pub(super) async fn sign(
     operator: &Operator,
     folder: &Folder,
+    recovery: &Recovery,
     lifts: &[Hash],
 ) -> Result<VerifiedPosting, Error> {
     let lifts = lifts.iter().copied().take(MAX_LIFTED).collect();
     let notice = Notice::Thaw(Thaw { lifts, bars: None, by_quorum: true });
-    let (cluster, files) = (operator.cluster(), folder.confirmations());
+    let cluster = operator.cluster();
+    let files = folder.confirmations(recovery, &cluster);
     let earlier = (files.iter().flat_map(|file| file.all::<SignedPosting>()))
         .filter_map(|signed| VerifiedPosting::verify(&cluster, &signed).ok())
         .filter(|p| *p.notice() == notice && p.posting().check_fresh(now()).is_ok())

@@ -12,7 +12,7 @@ use quorate_board::{
     Notice, Posting, VerifiedPosting, approvals,
     lasting::{self, Lasting, key_of},
 };
-use quorate_recovery::{Recovery, last_recovery};
+use quorate_recovery::{Recovery, Remains, last_recovery};
 use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, NodeIndex, VerifiedOrder};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -33,6 +33,8 @@ pub struct Restrictions {
     pub settled: Vec<Arc<VerifiedPosting>>,
     /// Those about keys that do not come back, also if a new key has the name by now.
     pub lapsed: Vec<Arc<VerifiedPosting>>,
+    /// The orders, rules and mandates that were waiting or vetoed. The new nodes get none of them.
+    pub stranded: Vec<Arc<VerifiedPosting>>,
     /// What the thaw has to name that ends this confirmation; empty if it needs none.
     pub(super) to_lift: Vec<Hash>,
 }
@@ -84,6 +86,36 @@ impl Restrictions {
             return Err(crate::error::Error::Invalid(text).into());
         }
         Ok(sorted)
+    }
+
+    /// Adds what had its signatures, had not expired, and had not taken effect by any source.
+    pub(super) fn with_stranded(mut self, recovery: &Recovery, sources: &Remains) -> Self {
+        let (plan, cluster) = (recovery.plan(), recovery.cluster());
+        let (passed, open): (Vec<Lasting>, _) = sources.all().partition(|f: &Lasting| f.has_passed);
+        let listed = [&self.renewed, &self.dropped, &self.mandates, &self.settled, &self.lapsed];
+        let mut done: BTreeSet<Hash> = listed.into_iter().flatten().map(|p| p.hash()).collect();
+        done.extend(passed.iter().map(|frame| frame.signed.hash()));
+        done.extend((1..).map_while(|version| Some(cluster.roster_at(version)?.1)));
+        done.extend(plan.survey().papers().decrees().map(|decree| decree.hash()));
+        let since = last_recovery(plan.survey().cluster(), u32::MAX);
+        for signed in open.into_iter().map(|frame| frame.signed).chain(sources.all()) {
+            let Ok(posting) = VerifiedPosting::verify(cluster, &signed) else { continue };
+            let subject = match posting.notice() {
+                Notice::Announcement(announced) => announced.subject(cluster.fingerprint()),
+                Notice::Mandate(_)
+                | Notice::Rule(_)
+                | Notice::ApprovalRule(_)
+                | Notice::HybridRule(_)
+                | Notice::OwnerRule(_) => posting.hash(),
+                _ => continue,
+            };
+            let Posting { roster_version, expires_at, .. } = *posting.posting();
+            let is_recent = roster_version >= since && expires_at >= plan.survey().state_at();
+            if is_recent && !plan.survey().was_applied(&subject) && done.insert(subject) {
+                self.stranded.push(Arc::new(posting));
+            }
+        }
+        self
     }
 
     /// Returns the keys with an approval rule for a group that an unproven order changes. A member that

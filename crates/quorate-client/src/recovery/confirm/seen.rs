@@ -4,7 +4,7 @@
 use super::access::Values;
 use crate::{operator::Current, recovery::Folder, timing::now};
 use quorate_crypto::{IdentityKey, hash::Label};
-use quorate_recovery::{Authored, Recovery, Remains, volume::Volume};
+use quorate_recovery::{Authored, Manifest, Recovery, Remains, reinstated};
 use quorate_types::{
     Action, Cluster, CodecError, Format, Hash, KeyName, Order, Part, PartyName, Reader, Revised,
     Signed, SignedOrder, Signer, Writer, authority::Lineage,
@@ -34,12 +34,14 @@ impl Format for Seen {
     const KIND: &'static str = "QCSN";
 }
 
-/// Adds what this operator has seen to its confirmation.
-pub(super) fn record(volume: &mut Volume, recovery: &Recovery, values: &Values, key: &IdentityKey) {
+/// Adds what this operator has seen to its confirmation, and signs the whole.
+pub(super) fn record(file: &mut Remains, recovery: &Recovery, values: &Values, key: &IdentityKey) {
     for page in values.all().collect::<Vec<_>>().chunks(MAX_VALUES) {
         let seen = Seen { recovery: recovery.decree().hash(), values: page.to_vec() };
-        volume.push(&Authored::sign(seen, key));
+        file.add(&Authored::sign(seen, key));
     }
+    let frames = Manifest::new(recovery.decree().hash(), file);
+    file.add(&Authored::sign(frames, key));
 }
 
 /// The confirmations in a folder.
@@ -54,7 +56,7 @@ struct Confirmation {
 
 impl EarlierSigners {
     pub(super) fn read(folder: &Folder, recovery: &Recovery, cluster: &Cluster) -> Self {
-        let files = folder.confirmations();
+        let files = folder.confirmations(recovery, cluster);
         let read = |file| Confirmation::read(file, recovery.decree().hash(), cluster);
         Self(files.iter().filter_map(read).collect())
     }
@@ -74,6 +76,7 @@ impl EarlierSigners {
             let Some((order, entries)) = earlier.orders.get(key) else { continue };
             let is_same = order.action == draft.action
                 && Lineage::from_order(order) == Lineage::from_order(draft)
+                && reinstated::bound(order) == reinstated::bound(draft)
                 && current.objection(order).is_none();
             if is_same && values.has_widened(key, &earlier.seen) {
                 outdated.insert(earlier.operator.clone());

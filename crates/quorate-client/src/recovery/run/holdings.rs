@@ -29,6 +29,11 @@ impl Holdings {
         })
     }
 
+    /// Returns whether `t` members prove their share. The record shows that `q` have had theirs.
+    pub(in crate::recovery) fn can_serve(&self, to: &Reshare) -> bool {
+        self.result(to).is_some_and(|result| result.proven.len() >= result.threshold)
+    }
+
     /// Returns whether a later order has made the version's newest epoch.
     pub(in crate::recovery) fn has_moved(&self, to: &Reshare) -> bool {
         let number = self.result(to).map(|result| result.share.epoch.number);

@@ -29,18 +29,21 @@ codes! {
         BACKUP_ORDER_UNCONFIRMED "backup_order_unconfirmed" Notice Transient
             "the backup order is not confirmed by {*nodes}" => Manual("`quorate cluster status`");
         BACKUP_UNREPORTED "backup_unreported" Warning Transient
-            "no coordinator reports a backup under the newest order"
+            "{coordinator//no coordinator reports a backup under the newest order}\
+             [{coordinator} reports that it does not follow the newest backup order]"
             => Manual("start or upgrade a coordinator, then `quorate backup status`");
         BACKUP_INCOMPLETE "backup_incomplete" Warning Transient
-            "[{coordinator} reports that ]the backup lacks {count} key {count/version/versions}\
-             [ ({versions})][; {cause}]"
+            "the backup lacks {count} key {count/version/versions}[ ({versions})][; {cause}]"
             => Manual("start the nodes that are down, then `quorate backup status`");
+        BACKUP_BEHIND "backup_behind" Warning Transient
+            "{coordinator} reports that {count} of {covered} covered versions have no backup" => AWAIT_PASS;
         BACKUP_PASS_FAILED "backup_pass_failed" Warning Transient
-            "[{coordinator} reports that ]the last pass of the backup left something out; {cause}"
+            "[{coordinator} reports that its last pass left something out (]\
+             {coordinator//the last pass of the backup left something out; }{cause}{coordinator/)/}"
             => Manual("remove the cause, then `quorate backup status`");
         BACKUP_STALE "backup_stale" Warning Transient
             "[{coordinator} reports that ]no recent pass was complete[; the last began at {time}]"
-            => Run("`quorate backup status --wait`");
+            => AWAIT_PASS;
         BACKUP_PARTIAL "backup_partial" Notice Lasting
             "the backup order leaves out {count} key {count/version/versions}"
             => Manual("`quorate backup cover --key PATTERN`, if that is not meant");
@@ -71,7 +74,7 @@ codes! {
             => Manual("`quorate backup fetch DIR` and check again; if it stays, quorate backup start");
         DEALER_FAULTY "dealer_faulty" Warning Lasting
             "custodian {name} reports wrong values from {nodes}"
-            => Manual("if other custodians agree, `quorate cluster replace NODE --node-file FILE`, \
+            => Manual("if other custodians agree, `quorate cluster replace NODE --invite`, \
                 then quorate backup start");
     }
     "rehearsal" {
@@ -103,4 +106,5 @@ const START: Advice = Manual(
 );
 const CHECK: Advice =
     Manual("each runs `quorate custodian check DIR --out NOTE`; then `quorate backup submit NOTE`");
+pub const AWAIT_PASS: Advice = Run("`quorate backup status --wait`");
 const COVER: Advice = Run("`quorate backup cover` renews it; `quorate backup stop` ends backups");

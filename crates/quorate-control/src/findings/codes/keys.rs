@@ -29,6 +29,10 @@ codes! {
         KEY_LACKS_CANARIES "key_lacks_canaries" Critical Lasting
             "{@keys}: canaries are required, and fewer nodes than the threshold have a valid one"
             => Manual("see `quorate canary list`; or `quorate key require {key} --no-canaries`");
+        KEY_CONCENTRATED "key_concentrated" Warning Lasting
+            "{@keys}: one provider or jurisdiction holds enough shares, and no order accepts that"
+            => Manual("`quorate who-owns {key}` names it; then `quorate share reshare {key} \
+                --committee NODES`");
         GRANTS_EXPIRING "grants_expiring" Warning Lasting "{@keys}: grants end from {time} on"
             => Manual("`quorate key access {key}` shows whose; quorate key grant renews them");
         DELETION_SCHEDULED "deletion_scheduled" Warning Lasting
@@ -77,8 +81,9 @@ codes! {
         SHARES_LOST "shares_lost" Critical Lasting "{name} has lost {count} {count/share/shares}"
             => Manual("`quorate share refresh KEY` gives every member a new share"),
             REPLACE_RUNNING = Manual("it would not start again, so leave it running until \
-                `quorate cluster replace {name} --node-file FILE`"),
-            FOLLOW_ROSTER = Manual("`quorate cluster apply`");
+                `quorate cluster replace {name} --invite`"),
+            FOLLOW_ROSTER = Manual("`quorate cluster renew` finishes a renewal or a replacement; after \
+                a removal, `quorate cluster apply`");
         PROOF_INTERRUPTED "proof_interrupted" Notice Transient
             "shares of {name} moved during the proof" => Run("`quorate share status --prove`");
         PROVER_NOT_SERVING "prover_not_serving" Warning Transient
@@ -93,7 +98,7 @@ codes! {
                 but the rule locks out clients, gateways and plugins of release 0.1.1 or earlier, \
                 so upgrade them first[. {clients}]");
         REFRESH_SKIPS_KEYS "refresh_skips_keys" Warning Choice
-            "the rule does not refresh keys whose own schedule is used up: {keys}"
+            "the rule does not refresh keys whose own schedule is used up: {*keys}"
             => Run("`quorate share refresh {key}`, once for each");
         CLIENTS_LOCKED_OUT "clients_locked_out" Warning Choice
             "the rule locks out clients, gateways and plugins of release 0.1.1 or earlier. {clients}"
@@ -112,13 +117,13 @@ codes! {
             "the schedule of versions of {keys} has a committee that nodes refuse under the \
              {rule} rule" => RENEW_ROTATION;
         ROTATION_ENDING "rotation_ending" Notice Lasting
-            "the rotation schedule of {keys} runs out soon" => RENEW_ROTATION;
+            "the rotation schedule of {+keys} runs out soon" => RENEW_ROTATION;
         ROTATION_ENDED "rotation_ended" Notice Defunct
-            "the rotation schedule of {keys} has run out" => RENEW_ROTATION;
+            "the rotation schedule of {+keys} has run out" => RENEW_ROTATION;
         REFRESH_ENDING "refresh_ending" Notice Lasting
-            "the refresh schedule of {keys} runs out soon" => RENEW_REFRESH;
+            "the refresh schedule of {+keys} runs out soon" => RENEW_REFRESH;
         REFRESH_ENDED "refresh_ended" Notice Defunct
-            "the refresh schedule of {keys} has run out" => RENEW_REFRESH;
+            "the refresh schedule of {+keys} has run out" => RENEW_REFRESH;
     }
 }
 

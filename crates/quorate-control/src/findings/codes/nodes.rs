@@ -7,6 +7,8 @@ codes! {
             => Manual("use an operator's home, or a reader's with coordinators of this release");
         UNCHECKED_UNSUPPORTED "unchecked_unsupported" Warning Lasting
             "could not check {*what}: {cause}" => Manual("upgrade the nodes and coordinators");
+        UNCHECKED_DIRECT "unchecked_direct" Warning Lasting "could not check {*what}: {cause}"
+            => Manual("repeat the command through a coordinator");
         UNCHECKED_NODES "unchecked_nodes" Warning Transient
             "could not check {what} of {*nodes}: silent, or of an earlier release"
             => Manual("start or upgrade these nodes");
@@ -45,9 +47,9 @@ codes! {
     "nodes" {
         NODE_OFFLINE "node_offline" Warning Transient "{name} does not answer[: {cause}]"
             => Manual("start it; if it is permanently lost, `quorate cluster replace {node} \
-                --node-file FILE`"),
+                --invite`"),
             LEAVE_STOPPED = Manual("dealing to it is halted, so leave it stopped if its disk may \
-                have been copied: `quorate cluster replace {node} --node-file FILE`"),
+                have been copied: `quorate cluster replace {node} --invite`"),
             START_OR_RECOVER = Manual("start it; if it is permanently lost, `quorate recovery plan`");
         NODE_BARRED "node_barred" Warning Lasting "{name} is in quarantine for good[: {cause}]"
             => REPLACE_NODE, KEEP_DISK = Manual("keep its disk for `quorate recovery plan`");
@@ -57,12 +59,12 @@ codes! {
     "kek" {
         KEK_IN_HOME "kek_in_home" Warning Choice
             "the key-encryption key lies beside the shares at {*nodes}"
-            => Manual("its administrator moves the file out of the home, and corrects kek in node.toml");
+            => Manual("its administrator moves the file out of the home, and corrects ''kek'' in node.toml");
     }
     "archive" {
         NO_ARCHIVE "no_archive" Warning Choice
             "the audit log has no archive, and is lost with the disk, at {*nodes}"
-            => Manual("its administrator writes archive.toml with folder = \"DIR\", and restarts \
+            => Manual("its administrator writes archive.toml with ''folder = \"DIR\"'', and restarts \
                 the node");
     }
     "logs" {
@@ -135,7 +137,7 @@ const START_COORDINATOR: Advice = Manual(
     "start it; if it is permanently lost, `quorate cluster coordinator replace {name} \
      --coordinator-file FILE`",
 );
-const REPLACE_NODE: Advice = Manual("`quorate cluster replace {node} --node-file FILE`");
+const REPLACE_NODE: Advice = Manual("`quorate cluster replace {node} --invite`");
 const SEAL: Advice =
     Manual("`quorate cluster seal`, once all nodes and coordinators run this release");
 const RENEW: Advice = Manual("`quorate cluster renew`, once for each");

@@ -121,7 +121,7 @@ fn coordinator_cannot_hide_a_broken_key() {
 fn offline_node_is_reported_once() {
     let found = warnings(&with_faults([Fault::Offline(4)]));
     assert_eq!(names(&found), ["node_offline"]);
-    assert!(found[0].advice_text().ends_with("quorate cluster replace 4 --node-file FILE"));
+    assert!(found[0].advice_text().ends_with("quorate cluster replace 4 --invite"));
 }
 
 #[test]

@@ -33,6 +33,27 @@ fn foreign_text_stays_one_argument() {
 }
 
 #[test]
+fn released_sentences_stay() {
+    let veto = Diagnostic::new(&codes::VETO_OF_ALL).with("reason", Field::Quoted("a (b)".into()));
+    let ended = Diagnostic::new(&codes::ROTATION_ENDED).with("keys", Field::names('a'..='g'));
+    let failed = Diagnostic::new(&codes::BACKUP_PASS_FAILED).with("cause", "why");
+    let unreported = Diagnostic::new(&codes::BACKUP_UNREPORTED);
+    let reported = |found: &Diagnostic| found.clone().with("coordinator", "c");
+    for (found, text) in [
+        (veto, "OPERATOR vetoes all that widens access, until UNTIL (a (b))"),
+        (ended, "the rotation schedule of a, b, c, d, e and 2 more has run out"),
+        (reported(&failed), "c reports that its last pass left something out (why)"),
+        (failed, "the last pass of the backup left something out; why"),
+        (reported(&unreported), "c reports that it does not follow the newest backup order"),
+        (unreported, "no coordinator reports a backup under the newest order"),
+    ] {
+        assert_eq!(found.text(), text);
+    }
+    let kek = Diagnostic::new(&codes::KEK_IN_HOME);
+    assert!(kek.advice_text().ends_with("corrects `kek` in node.toml") && kek.remedy().is_none());
+}
+
+#[test]
 fn manual_lists_every_code() {
     let here = std::env::current_dir().unwrap();
     let mut paths = here.ancestors().map(|root| root.join("docs/reference/diagnostics.md"));

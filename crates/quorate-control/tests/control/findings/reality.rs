@@ -222,6 +222,7 @@ impl Reality {
             canaries: Ok(Vec::new()),
             keys: Ok(self.keys().map(|(name, key)| self.listed(name, key)).collect()),
             further_keys: Ok(()),
+            backup_store: Ok(()),
             forks: Ok(forks),
             standings: Ok([].into()),
             oldest_share: Ok(None),

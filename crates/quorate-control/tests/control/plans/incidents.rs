@@ -5,7 +5,7 @@ use super::{
     scenario::{applied, compare, finished, parse, proposal, run, veto},
 };
 use crate::world::{self, key_name};
-use quorate_board::Notice;
+use quorate_board::{Notice, freeze::Target};
 use quorate_control::{
     decision::{Content, Decision},
     desired::{Remark, Subject, export},
@@ -89,6 +89,60 @@ fn reverted_file_vetoes_and_repeated_one_warns() {
     let again = planned(&waiting, with);
     assert!(again.unfinished.is_empty());
     assert!(again.remarks.iter().any(|remark| matches!(remark, Remark::Vetoed { .. })));
+}
+
+#[test]
+fn restriction_overtakes_a_gain_and_goes_alone() {
+    for table in ["[keys.k0]\nclients", "[keys.k0]\ngroups = ['g0']\n[groups.g0]\nmembers"] {
+        let with = |clients| format!("{table} = [{clients}]\n");
+        let before = cluster(&[&with("'c0', 'c1'"), WAIT]);
+        let waiting = stopped(&before, &planned(&before, &with("'c0', 'c1', 'c2'")));
+        let plan = planned(&waiting, &with("'c0', 'c2'"));
+        assert!(plan.unwanted.is_empty() && plan.remarks.contains(&Remark::OnlyLosses));
+        let restricted = stopped(&waiting, &plan);
+        assert_eq!(restricted.cooling().count(), 0);
+        assert!(planned(&restricted, &with("'c0'")).items.is_empty());
+        assert_eq!(planned(&restricted, &with("'c0', 'c2'")).proposed().count(), 1);
+
+        // A revocation leaves the gain in its place.
+        let entry = format!("c1 = \"{}\"\n", world::client(1).client);
+        let text = file(&with("'c0', 'c2'")).text.replace(&entry, "") + "[revoked]\n" + &entry;
+        let (_, plan) = compare(&waiting, &parse(&text));
+        assert!(plan.unwanted.is_empty() && plan.proposed().map(|i| i.phase).eq([Phase::Revoke]));
+    }
+}
+
+#[test]
+fn failed_revocation_frees_nobody_from_approvals() {
+    let tables = |member| {
+        format!(
+            "[groups.g0]\nmembers = ['{member}']\n[keys.k0]\napprovals = [{{ group = 'g0', approvers = ['c3'] }}]\n"
+        )
+    };
+    let (before, revoked) = (cluster(&[&tables("c0")]), world::client(0).client);
+    let entry = format!("c0 = \"{revoked}\"\n");
+    let text = file(&tables("c1")).text.replace(&entry, "") + "[revoked]\n" + &entry;
+    let steps = compare(&before, &parse(&text)).1.steps();
+    let group = applied(&before, &steps[1..]).group(&world::group_name(0)).unwrap().clone();
+    assert!(group.contains(&revoked) && group.contains(&world::client(1).client));
+}
+
+#[test]
+fn renamed_group_undoes_and_restricts_nothing() {
+    let tables = |group: &str| {
+        format!(
+            "[groups.{group}]\nmembers = ['c0']\n[mandates.'a/']\ngroup = '{group}'\nquota = 9\n\
+             [keys.k0]\ngroups = ['{group}']\napprovals = [{{ group = '{group}', approvers = ['c3'] }}]"
+        )
+    };
+    let renamed = tables("new") + "\n[groups.old]";
+    let before = cluster(&["[keys.k0]\nclients = ['c0']", &tables("old")]);
+    let plan = planned(&before, &renamed);
+    assert!(plan.items.iter().any(|item| item.phase == Phase::Bridge));
+    assert_eq!((plan.stopgap(&before), plan.remarks), (None, vec![]));
+    let others = planned(&before, &renamed.replace("'c0'", "'c1'"));
+    assert!(matches!(others.remarks[..], [Remark::Relaxes { .. }, Remark::Relaxes { .. }]));
+    assert_eq!(others.stopgap(&before), Some(Target::Key(key_name(0))));
 }
 
 #[test]

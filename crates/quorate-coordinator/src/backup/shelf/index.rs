@@ -7,7 +7,7 @@ use quorate_recovery::{
     Acknowledged, Agreement, Paper, Piece, SealPart, ShareId, VersionId, epoch_id, identifier,
 };
 use quorate_types::{
-    EpochPublic, Fingerprint, Format, Hash, NodeIndex, Order, RosterChain, Signed, SignedOrder,
+    EpochPublic, Fingerprint, Format, Hash, NodeIndex, RosterChain, Signed, SignedOrder,
     VerifiedEpoch, authority::Holds, order::order_hash,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -214,10 +214,7 @@ impl Index {
         }
         match entry {
             Entry::Record(epoch) => self.add_epoch(id, epoch),
-            Entry::Order(signed) => {
-                let order = Order::from_bytes(&signed.0.body).ok();
-                self.to_prove.extend(order.filter(Acknowledged::is_wanted).map(|_| id));
-            }
+            Entry::Order(_) => self.to_prove.push(id),
             Entry::Posting(posting) => self.to_prove.push(posting.signed.hash()),
             Entry::Acknowledged(node, page) => {
                 let stated = &mut self.acknowledged.entry(*node).or_default().holds;

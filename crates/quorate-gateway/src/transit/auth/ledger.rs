@@ -69,7 +69,7 @@ impl Ledger {
                 door.store(door.state_path(DEFAULT).into(), Missing::Create, None)?
             }
         };
-        crate::transit::watch(door, &store).await;
+        crate::transit::watch(door, &store, None).await;
         if has_logins
             && dir.is_none()
             && let Err(error) = try_writing(&door.state_path(DEFAULT))
@@ -101,7 +101,7 @@ impl Ledger {
                 let writes: Vec<_> =
                     lacking.map(|record| Change::put(&record.name, &*record.value)).collect();
                 if !writes.is_empty() {
-                    self.store.write(&writes).await?;
+                    self.store.write_if(&writes, |value| value.is_none()).await?;
                 }
             }
             Ok(())

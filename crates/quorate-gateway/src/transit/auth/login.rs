@@ -11,7 +11,7 @@ use crate::{
     timing::REVIEW_WAIT,
     transit::{fields::Fields, now},
 };
-use quorate_issuer::{Refusal, texts};
+use quorate_issuer::{Refusal, UNVERIFIED_EMAIL, is_disowned, texts};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -131,6 +131,10 @@ fn read_jwt<'a>(fields: Fields<'a>) -> Result<&'a str, Failure> {
 
 /// Checks verified claims against a role, and returns the name of their holder.
 fn holder(method: Method, role: &Role, claims: &Value) -> Result<String, Failure> {
+    let mut used = role.claims.iter().map(|condition| &condition.claim).chain([&role.name_claim]);
+    if used.any(|claim| is_disowned(claims, claim)) {
+        return Err(unauthenticated(UNVERIFIED_EMAIL));
+    }
     // Several values name nobody: joined, they could spell another's name.
     let [name] = <[String; 1]>::try_from(texts(claims, &role.name_claim)).unwrap_or_default();
     if let Some(unmet) = role.claims.iter().find(|condition| !condition.holds(claims)) {

@@ -12,7 +12,7 @@ use crate::{
 };
 use futures_util::future::join_all;
 use quorate_client::{Millis, file};
-use quorate_issuer::{Condition, Verifier, Web, require_owner};
+use quorate_issuer::{Condition, KeyCache, Verifier, Web, require_owner};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{
@@ -56,21 +56,24 @@ pub(super) struct Role {
 impl Mounts {
     /// Follows the file, which has no secret. Paths in it are relative to its folder.
     pub(super) fn open(path: &Path, is_mutual: bool) -> Result<SecretFile<Self>, StartError> {
+        let cache = KeyCache::default();
         SecretFile::follow(path, move |path| {
             let text = file::read_text(path, MAX_FILE).map_err(StartError::config)?;
-            Self::parse(&text, path.parent().unwrap_or(Path::new("")), is_mutual).map_err(|error| {
+            let dir = path.parent().unwrap_or(Path::new(""));
+            Self::parse(&text, dir, &cache, is_mutual).map_err(|error| {
                 StartError::config(format!("{}: {}", path.display(), error.trim()))
             })
         })
     }
 
-    fn parse(text: &str, dir: &Path, is_mutual: bool) -> Result<Self, String> {
+    fn parse(text: &str, dir: &Path, cache: &KeyCache, is_mutual: bool) -> Result<Self, String> {
         let file: File = toml::from_str(text).map_err(|error| error.to_string())?;
         let mut mounts = BTreeMap::new();
         for entry in file.login {
             let path =
                 check_mount(entry.path.as_deref().unwrap_or(entry.method.as_str()))?.to_owned();
-            let mount = entry.check(dir, is_mutual).map_err(|e| format!("login {path}: {e}"))?;
+            let mount =
+                entry.check(dir, cache, is_mutual).map_err(|e| format!("login {path}: {e}"))?;
             if path.len() > MAX_PATH
                 || path.split('/').next() == Some("token")
                 || mounts.insert(path.clone(), mount).is_some()
@@ -139,7 +142,7 @@ struct MountEntry {
 }
 
 impl MountEntry {
-    fn check(self, dir: &Path, is_mutual: bool) -> Result<Mount, String> {
+    fn check(self, dir: &Path, cache: &KeyCache, is_mutual: bool) -> Result<Mount, String> {
         let Self { method, api_server, issuer, keys_url, keys_file, .. } = self;
         let has_keys = keys_url.is_some() || keys_file.is_some();
         let has_files = self.ca_file.is_some() || self.bearer_token_file.is_some();
@@ -150,7 +153,7 @@ impl MountEntry {
             }
             (Method::Kubernetes | Method::Jwt, None, Some(issuer)) => {
                 let keys_file = keys_file.map(|path| dir.join(path));
-                Proof::Signature(Verifier::new(issuer, keys_file, keys_url, web)?)
+                Proof::Signature(Verifier::new(issuer, keys_file, keys_url, web)?.with_cache(cache))
             }
             (Method::Cert, None, None) if is_mutual && !has_keys && !has_files => {
                 Proof::Certificate
@@ -266,7 +269,8 @@ mod tests {
             ("method = 'cert'", "names = ['a']", "--tls-client-ca"),
         ] {
             let text = format!("[[login]]\n{login}\n[[login.role]]\nname = 'web'\n{role}");
-            let error = Mounts::parse(&text, Path::new(""), false).err().unwrap();
+            let error =
+                Mounts::parse(&text, Path::new(""), &KeyCache::default(), false).err().unwrap();
             assert!(error.contains(expected), "{error}");
         }
     }

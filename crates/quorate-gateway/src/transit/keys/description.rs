@@ -8,7 +8,6 @@ use crate::{
         catalog::{Catalog, Entry, Source},
         now,
         reply::{Reply, timestamp},
-        route::{normalize, parameter},
     },
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -20,15 +19,7 @@ pub(in crate::transit) async fn list(
     mount: &str,
     query: Option<&str>,
 ) -> Result<Reply, Failure> {
-    // Clients escape the slashes of a key's name in the query as well.
-    let after = normalize(parameter(query, "after").unwrap_or_default());
-    let limit = parameter(query, "limit").filter(|limit| !limit.is_empty()).unwrap_or("0");
-    let limit: i64 = limit.parse().map_err(|_| Failure::invalid("limit must be a whole number"))?;
-    let limit = usize::try_from(limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let names = catalog.list(&catalog.mount(mount, Source::Cluster).await?).await?;
-    let names: Vec<_> = names.iter().filter(|name| **name > after).take(limit).collect();
-    // OpenBao answers an empty list with 404.
-    Ok(if names.is_empty() { Reply::nothing() } else { Reply::data(json!({ "keys": names })) })
+    Reply::page(&catalog.list(&catalog.mount(mount, Source::Cluster).await?).await?, query)
 }
 
 pub(in crate::transit) async fn read(request: &KeyRequest<'_>) -> Result<Reply, Failure> {

@@ -18,7 +18,7 @@ pub(super) struct History {
     created: u64,
     updated: u64,
     pub(super) current: u32,
-    /// Zero until a version has been dropped.
+    /// Zero until the versions have reached their limit.
     oldest: u32,
     pub(super) max_versions: u32,
     pub(super) cas_required: bool,
@@ -77,7 +77,7 @@ impl History {
             Version { created: now.0, deleted: None, ciphertext: Some(Ciphertext(ciphertext)) };
         self.versions.insert(self.current, version);
         let limit = Some(self.max_versions.max(mounts_limit)).filter(|limit| *limit > 0);
-        if let Some(last @ 1..) = self.current.checked_sub(limit.unwrap_or(DEFAULT_VERSIONS)) {
+        if let Some(last) = self.current.checked_sub(limit.unwrap_or(DEFAULT_VERSIONS)) {
             self.oldest = self.oldest.max(last + 1);
             self.versions = self.versions.split_off(&self.oldest);
         }

@@ -1,6 +1,10 @@
-//! The mounts of key/value engines: `kv`, which is always there, and those that callers enable.
+//! The mounts of key/value engines: those that callers enable, and the built-in one, which serves
+//! version 1 at `kv` unless they have enabled version 2 there.
 
-use super::{Secrets, Target, encode};
+use super::{
+    Secrets, Target,
+    path::{encode, from_url},
+};
 use crate::{
     base::{Failure, FailureKind},
     transit::{
@@ -20,7 +24,7 @@ use serde_json::{Value, json};
 pub(in crate::transit) struct Mount {
     format: u32,
     pub(super) path: String,
-    /// It begins the names of the secrets' records. The mount `kv` has none.
+    /// It begins the names of the secrets' records. The built-in mount has none.
     pub(super) id: Option<u32>,
     pub(super) has_versions: bool,
     pub(super) max_versions: u32,
@@ -28,6 +32,9 @@ pub(in crate::transit) struct Mount {
     description: String,
     default_lease_ttl: u32,
     max_lease_ttl: u32,
+    /// Whether no request has stated the version. Terraform would keep removing an option that it has not set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    omits_version: bool,
 }
 
 impl Mount {
@@ -42,6 +49,7 @@ impl Mount {
             description: String::new(),
             default_lease_ttl: 0,
             max_lease_ttl: 0,
+            omits_version: false,
         }
     }
 
@@ -62,12 +70,13 @@ impl Mount {
         let mut described = mounts::describe(&self.settings());
         described["type"] = "kv".into();
         described["accessor"] = self.id.map_or("kv".into(), |id| format!("kv_{id:08x}")).into();
-        described["options"] = json!({ "version": self.version() });
+        described["options"] = self.options().into();
         described
     }
 
-    fn version(&self) -> &'static str {
-        if self.has_versions { "2" } else { "1" }
+    fn options(&self) -> Option<Value> {
+        (!self.omits_version)
+            .then(|| json!({ "version": if self.has_versions { "2" } else { "1" } }))
     }
 
     /// Returns the settings that every type of engine has.
@@ -89,6 +98,7 @@ impl Mount {
                 "a mount keeps its version: enable another, and copy the secrets",
             ));
         }
+        self.omits_version &= version(request)?.is_none();
         self.description = settings.description;
         (self.default_lease_ttl, self.max_lease_ttl) =
             (settings.default_lease_ttl, settings.max_lease_ttl);
@@ -118,45 +128,46 @@ impl Mount {
 
 impl Secrets {
     /// Returns the mount above a path that begins after `v1/`.
-    pub(in crate::transit) async fn find<'a>(
+    pub(in crate::transit) async fn find(
         &self,
-        path: &'a str,
+        path: &str,
         verb: Verb,
-    ) -> Result<Option<Target<'a>>, Failure> {
+    ) -> Result<Option<Target>, Failure> {
         let first = path.split('/').next().unwrap_or_default();
-        let mount = if first == BUILT_IN {
-            Mount::new(BUILT_IN, None, false)
-        } else if route::RESERVED_MOUNTS.contains(&first) {
+        if first != BUILT_IN && route::RESERVED_MOUNTS.contains(&first) {
             return Ok(None);
-        } else {
-            let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
-            let ends = ends.take_while(|end| *end <= route::MAX_MOUNT);
-            let names: Vec<String> = ends.filter_map(|end| record_name(&path[..end])).collect();
-            let names: Vec<&str> = names.iter().map(String::as_str).collect();
-            let Some(Record { name, value, .. }) = self.store.get_all(&names).await?.pop() else {
-                return Ok(None);
-            };
-            Mount::parse(&name, &value)?
+        }
+        let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
+        let ends = ends.take_while(|end| *end <= route::MAX_MOUNT);
+        let names: Vec<String> = ends.filter_map(|end| record_name(&path[..end])).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let mount = match self.store.get_all(&names).await?.pop() {
+            Some(Record { name, value, .. }) => Mount::parse(&name, &value)?,
+            None if first == BUILT_IN => Mount::new(BUILT_IN, None, false),
+            None => return Ok(None),
         };
-        let path = path[mount.path.len()..].trim_start_matches('/');
+        let path = from_url(path[mount.path.len()..].trim_start_matches('/'))?;
         Ok(Some(Target { mount, path, verb }))
     }
 
     pub(in crate::transit) async fn mounts(&self) -> Result<Vec<Mount>, Failure> {
         let (_, records) = self.store.changes(Kind::Mounts, None).await?;
         let enabled = records.iter().map(|record| Mount::parse(&record.name, &record.value));
-        enabled.chain([Ok(Mount::new(BUILT_IN, None, false))]).collect()
+        let mut mounts = enabled.collect::<Result<Vec<_>, _>>()?;
+        if mounts.iter().all(|mount| mount.path != BUILT_IN) {
+            mounts.push(Mount::new(BUILT_IN, None, false));
+        }
+        Ok(mounts)
     }
 
-    /// Waits for the other writers, one of whom may have disabled the mount since it was read.
+    /// Waits for the other writers, one of whom may have disabled or replaced the mount since it was read.
     pub(super) async fn turn(&self, mount: &Mount) -> Result<Turn<'_>, Failure> {
         let mut turn = self.store.turn().await?;
-        if let Some(name) = record_name(&mount.path).filter(|_| mount.id.is_some()) {
-            let stored =
-                turn.get(&name).await?.map(|value| Mount::parse(&name, &value)).transpose()?;
-            if stored.is_none_or(|stored| stored.id != mount.id) {
-                return Err(Failure::invalid("the mount is gone"));
-            }
+        self.key_check.confirm(&mut turn).await?;
+        let name = record_name(&mount.path).expect("the path was checked");
+        let stored = turn.get(&name).await?.map(|value| Mount::parse(&name, &value)).transpose()?;
+        if stored.and_then(|stored| stored.id) != mount.id {
+            return Err(Failure::invalid("the mount is gone"));
         }
         Ok(turn)
     }
@@ -196,13 +207,20 @@ pub(in crate::transit) async fn manage(
         return refuse_overlap(request.path, mounts.iter().map(Mount::path)).map(|()| None);
     }
     let target = secrets.find(request.path, Verb::Read).await?;
-    let Some(Target { mount, path: "", .. }) = target else { return Ok(None) };
+    let Some(Target { mount, .. }) = target.filter(|target| target.path.is_empty()) else {
+        return Ok(None);
+    };
     Ok(Some(match operation {
         Op::Read => mounts::flat_reply(mount.describe()),
         Op::ReadTuning => {
             let mut tuning = mounts::tuning(&mount.settings());
-            tuning["options"] = json!({ "version": mount.version() });
+            if let Some(options) = mount.options() {
+                tuning["options"] = options;
+            }
             mounts::flat_reply(tuning)
+        }
+        Op::Tune if mount.id.is_none() && version(request)? == Some(true) => {
+            enable(secrets, request).await?
         }
         _ if mount.id.is_none() => {
             return Err(unsupported(
@@ -221,17 +239,29 @@ pub(in crate::transit) async fn manage(
 async fn enable(secrets: &Secrets, request: &MountRequest<'_>) -> Result<Reply, Failure> {
     let (path, home) = (request.path, request.catalog.home());
     request.manager.clone()?;
-    refuse_overlap(path, [BUILT_IN, home])?;
-    route::check_new_mount(path, home).map_err(Failure::invalid)?;
+    let engine = request.fields.text("type")?;
+    let mut mount =
+        Mount::new(path, None, engine == Some("kv-v2") || version(request)? == Some(true));
+    mount.omits_version = engine == Some("kv");
+    if path != BUILT_IN || !mount.has_versions {
+        refuse_overlap(path, [BUILT_IN, home])?;
+        route::check_new_mount(path, home).map_err(Failure::invalid)?;
+    }
     refuse_overlap(path, request.catalog.mounts().await?.iter().map(|mount| &*mount.path))?;
-    let by_type = request.fields.text("type")? == Some("kv-v2");
-    let mut mount = Mount::new(path, None, by_type || version(request)? == Some(true));
     mount.tune(request)?;
     let mut turn = secrets.store.turn().await?;
     let (_, records) = turn.changes(Kind::Mounts, None).await?;
     let others = records.iter().map(|record| Mount::parse(&record.name, &record.value));
     let others = others.collect::<Result<Vec<_>, _>>()?;
     refuse_overlap(path, others.iter().map(Mount::path))?;
+    // Only the built-in mount's names lack an identifier. The new mount would hide those secrets.
+    if path == BUILT_IN
+        && turn.names(Kind::Secrets, "").await?.iter().any(|name| !name.contains('='))
+    {
+        return Err(Failure::invalid(
+            "path is already in use at kv/: move its secrets of version 1 to another mount first",
+        ));
+    }
     if others.len() >= MAX_MOUNTS {
         return Err(Failure::new(
             FailureKind::TooLarge,
@@ -251,7 +281,7 @@ async fn disable(
     request: &MountRequest<'_>,
 ) -> Result<Reply, Failure> {
     request.manager.clone()?;
-    let mut turn = secrets.store.turn().await?;
+    let mut turn = secrets.turn(mount).await?;
     // Vault would erase them, but no secret goes without the quorum's decision.
     let count = turn.names(Kind::Secrets, &mount.prefix()).await?.len();
     if count > 0 {

@@ -4,8 +4,9 @@ use super::{SecretRequest, history::History};
 use crate::{
     base::{Failure, FailureKind},
     transit::{
-        fields::{self, Fields, SecretJson},
-        now,
+        document::Document,
+        fields::Fields,
+        ignored, now,
         reply::Reply,
         route::{self, Verb},
         unknown_path, unsupported,
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 
 impl SecretRequest<'_> {
     pub(super) async fn perform_with_versions(&self) -> Result<Reply, Failure> {
-        let (action, path) = self.target.path.split_once('/').unwrap_or((self.target.path, ""));
+        let (action, path) = self.target.path.split_once('/').unwrap_or((&self.target.path, ""));
         let is_patch = self.call.head.method == Method::PATCH;
         match (action, self.target.verb) {
             ("config", verb) if path.is_empty() => self.configure(verb).await,
@@ -27,7 +28,8 @@ impl SecretRequest<'_> {
             ("data", _) if is_patch => self.patch(path).await,
             ("data", Verb::Delete) => self.mark(path, "delete", None).await,
             ("delete" | "undelete" | "destroy", Verb::Write) => {
-                self.mark(path, action, Some(version_numbers(&self.body["versions"])?)).await
+                self.mark(path, action, Some(version_numbers(self.call.fields.value("versions"))?))
+                    .await
             }
             ("metadata", Verb::List) => self.list(path).await,
             ("metadata", Verb::Read) => Ok(self
@@ -77,18 +79,19 @@ impl SecretRequest<'_> {
     async fn read(&self, path: &str) -> Result<Reply, Failure> {
         let asked =
             route::parameter(self.call.head.uri.query(), "version").filter(|text| !text.is_empty());
-        let asked = asked
+        let asked: i64 = asked
             .map_or(Ok(0), str::parse)
             .map_err(|_| Failure::invalid("version must be a whole number"))?;
         let Some(history) = self.history(path).await? else { return Ok(Reply::nothing()) };
-        let number = if asked == 0 { history.current } else { asked };
+        let number =
+            if asked <= 0 { history.current } else { asked.try_into().unwrap_or(u32::MAX) };
         let Some(metadata) = history.describe_version(number) else { return Ok(Reply::nothing()) };
-        let mut answer = json!({ "data": null, "metadata": metadata });
+        let answer = json!({ "data": null, "metadata": metadata });
         let Some(ciphertext) = history.readable(number) else {
             return Ok(Reply::data(answer).with_status(StatusCode::NOT_FOUND));
         };
-        answer["data"] = fields::parse(&self.open(path, ciphertext).await?)?.0.take();
-        Ok(Reply::data(answer))
+        let secret = Document::parse(&self.open(path, ciphertext).await?)?;
+        Ok(Reply::secret(Document::from_value(&answer).with("data", secret)))
     }
 
     async fn write(&self, path: &str) -> Result<Reply, Failure> {
@@ -98,7 +101,7 @@ impl SecretRequest<'_> {
         }
         let ciphertext = self.seal(path, data).await?;
         let history = self.revise(path, |history| self.add(history, ciphertext, expected)).await?;
-        Ok(written(&history))
+        Ok(self.written(&history))
     }
 
     async fn patch(&self, path: &str) -> Result<Reply, Failure> {
@@ -106,10 +109,14 @@ impl SecretRequest<'_> {
         // The quorum answers outside the turn, so another write may come in between.
         for _ in 0..MAX_ATTEMPTS {
             let Some(read) = self.history(path).await? else { return Ok(Reply::nothing()) };
-            let Some(old) = read.readable(read.current) else { return Ok(Reply::nothing()) };
-            let mut secret: SecretJson = fields::parse(&self.open(path, old).await?)?;
-            merge(&mut secret.0, patch);
-            let ciphertext = self.seal(path, &secret.0).await?;
+            self.check_and_set(&read, expected)?;
+            let Some(old) = read.readable(read.current) else {
+                let reply =
+                    read.describe_version(read.current).map_or_else(Reply::nothing, Reply::data);
+                return Ok(reply.with_status(StatusCode::NOT_FOUND));
+            };
+            let secret = Document::parse(&self.open(path, old).await?)?.merge(patch);
+            let ciphertext = self.seal(path, &secret).await?;
             let mut is_outdated = false;
             let result = self
                 .revise(path, |history| {
@@ -122,7 +129,7 @@ impl SecretRequest<'_> {
                 })
                 .await;
             if !is_outdated {
-                return Ok(written(&result?));
+                return Ok(self.written(&result?));
             }
         }
         Err(Failure::new(FailureKind::Throttled, "other callers keep changing this secret"))
@@ -154,27 +161,34 @@ impl SecretRequest<'_> {
     }
 
     async fn write_metadata(&self, path: &str, is_patch: bool) -> Result<Reply, Failure> {
-        let history = self.history(path).await?;
+        let (history, fields) = (self.history(path).await?, self.call.fields);
         match &history {
             None if is_patch => return Ok(Reply::nothing()),
+            None if fields.names().next().is_none() => return Ok(Reply::no_content()),
             None => self.secrets.make_room().await?,
             Some(_) => {}
         }
         // A lower limit destroys versions at the next write.
         self.ask_quorum(path, history.as_ref()).await?;
         self.revise(path, |history| {
-            set_limits(self.call.fields, &mut history.max_versions, &mut history.cas_required)?;
-            if self.call.fields.has("custom_metadata") {
+            set_limits(fields, &mut history.max_versions, &mut history.cas_required)?;
+            if fields.has("custom_metadata") {
                 let mut custom =
-                    if is_patch { json!(history.custom_metadata) } else { Value::Null };
-                merge(&mut custom, &self.body["custom_metadata"]);
-                history.custom_metadata =
-                    Some(custom_metadata(custom)?).filter(|map| !map.is_empty());
+                    history.custom_metadata.take().filter(|_| is_patch).unwrap_or_default();
+                set_custom(&mut custom, fields.value("custom_metadata"))?;
+                history.custom_metadata = Some(custom).filter(|map| !map.is_empty());
             }
             Ok(())
         })
         .await?;
-        Ok(Reply::no_content())
+        let mut reply = Reply::no_content();
+        if self.target.mount.cas_required
+            && fields.has("cas_required")
+            && !fields.is_set("cas_required")
+        {
+            reply.warn("cas_required=false has no effect while the mount's config requires cas");
+        }
+        Ok(reply)
     }
 
     /// Has the nodes decide on a change that needs no key, and log it: the caller must be able to
@@ -185,13 +199,13 @@ impl SecretRequest<'_> {
         });
         match newest {
             Some(ciphertext) => self.open(path, &ciphertext.0).await.map(drop),
-            None => self.seal(path, &Value::Null).await.map(drop),
+            None => self.seal(path, &Document::Null).await.map(drop),
         }
     }
 
     /// Returns the data of a write, and the version that it expects to replace.
-    fn data(&self) -> Result<(&Value, Option<u32>), Failure> {
-        let data = Some(&self.body["data"]).filter(|data| data.is_object());
+    fn data(&self) -> Result<(&Document, Option<u32>), Failure> {
+        let data = self.body.get("data").filter(|data| data.is_object());
         let expected = self.call.fields.object("options")?.number("cas")?;
         Ok((data.ok_or_else(|| Failure::invalid("no data provided"))?, expected))
     }
@@ -202,13 +216,33 @@ impl SecretRequest<'_> {
         ciphertext: Vec<u8>,
         expected: Option<u32>,
     ) -> Result<(), Failure> {
+        self.check_and_set(history, expected)?;
+        history.add(ciphertext, self.target.mount.max_versions, now())
+    }
+
+    fn written(&self, history: &History) -> Reply {
+        let mut reply =
+            Reply::data(history.describe_version(history.current).expect("it was just added"));
+        // A `cas` outside of `options` protects nothing.
+        let unread = self
+            .call
+            .fields
+            .names()
+            .filter(|name| !matches!(*name, "data" | "options" | "version"));
+        if let Some(warning) = ignored::describe(&unread.collect()) {
+            reply.warn(&warning);
+        }
+        reply
+    }
+
+    fn check_and_set(&self, history: &History, expected: Option<u32>) -> Result<(), Failure> {
         let mount = &self.target.mount;
         match expected {
             Some(version) if version != history.current => Err(conflict()),
             None if mount.cas_required || history.cas_required => {
                 Err(Failure::invalid("check-and-set parameter required for this call"))
             }
-            _ => history.add(ciphertext, mount.max_versions, now()),
+            _ => Ok(()),
         }
     }
 
@@ -231,10 +265,6 @@ impl SecretRequest<'_> {
         turn.commit(&[Change::put(name, history.to_bytes())]).await?;
         Ok(history)
     }
-}
-
-fn written(history: &History) -> Reply {
-    Reply::data(history.describe_version(history.current).expect("it was just added"))
 }
 
 /// Clients match on this text.
@@ -275,29 +305,27 @@ fn version_numbers(value: &Value) -> Result<Vec<u32>, Failure> {
     numbers.ok_or_else(|| Failure::invalid("no version number provided"))
 }
 
-fn custom_metadata(value: Value) -> Result<BTreeMap<String, String>, Failure> {
-    let fits = |map: &BTreeMap<String, String>| {
-        map.len() <= 64 && map.iter().all(|(name, text)| name.len() <= 128 && text.len() <= 512)
+/// Applies the members of a request's `custom_metadata`. A null removes its name.
+fn set_custom(custom: &mut BTreeMap<String, String>, changes: &Value) -> Result<(), Failure> {
+    let illegal = || {
+        Failure::invalid(
+            "custom_metadata has at most 64 names of 128 bytes, each with a text of 512",
+        )
     };
-    let reason = "custom_metadata has at most 64 names of 128 bytes, each with a text of 512";
-    serde_json::from_value(value).ok().filter(fits).ok_or_else(|| Failure::invalid(reason))
-}
-
-/// Applies a JSON merge patch (RFC 7386). The parser's 128 levels bound the recursion.
-fn merge(target: &mut Value, patch: &Value) {
-    let Value::Object(changes) = patch else {
-        return drop(SecretJson(std::mem::replace(target, patch.clone())));
-    };
-    if !target.is_object() {
-        drop(SecretJson(std::mem::replace(target, json!({}))));
-    }
-    let fields = target.as_object_mut().expect("it is an object by now");
-    for (name, change) in changes {
+    for (name, change) in changes.as_object().ok_or_else(illegal)? {
         match change {
-            Value::Null => drop(fields.remove(name).map(SecretJson)),
-            _ => merge(fields.entry(name).or_insert(Value::Null), change),
-        }
+            Value::Null => custom.remove(name),
+            Value::String(text) => custom.insert(name.clone(), text.clone()),
+            // Vault turns these into text too. Any other number may have been rounded.
+            Value::Number(number) if !number.is_f64() => {
+                custom.insert(name.clone(), number.to_string())
+            }
+            Value::Bool(flag) => custom.insert(name.clone(), u8::from(*flag).to_string()),
+            _ => return Err(illegal()),
+        };
     }
+    let fits = custom.iter().all(|(name, text)| name.len() <= 128 && text.len() <= 512);
+    if fits && custom.len() <= 64 { Ok(()) } else { Err(illegal()) }
 }
 
 /// Attempts at a patch. Each failure means that another write has succeeded.

@@ -1,4 +1,4 @@
-//! Calls to `decrypt` of the old server.
+//! Calls to the old server.
 //!
 //! Only that server's verdict on one ciphertext makes it a bad one. Anything else is an outage:
 //! after a 400 callers give their data up, and after a 403 their own token.
@@ -11,6 +11,7 @@ use crate::{
         fields::{self, Bytes, Fields, SecretJson},
     },
 };
+use quorate_client::KeyVersion;
 use quorate_issuer::WebTarget;
 use serde_json::{Value, json};
 use std::{
@@ -31,10 +32,11 @@ pub(super) struct OldServer {
     calls: Semaphore,
 }
 
-/// The route of one key at each address.
+/// The routes of one key at each address.
 pub(super) struct Endpoint {
     server: Arc<OldServer>,
-    targets: Vec<WebTarget>,
+    decryptions: Vec<WebTarget>,
+    descriptions: Vec<WebTarget>,
 }
 
 impl OldServer {
@@ -50,25 +52,50 @@ impl OldServer {
     pub(super) fn endpoint(
         self: &Arc<Self>,
         addresses: &[String],
-        route: &str,
+        mount: &str,
+        name: &str,
         ca_file: Option<&Path>,
     ) -> Result<Endpoint, StartError> {
-        let target = |address: &String| {
-            let url = format!("{}/{route}", address.trim_end_matches('/'));
+        let target = |address: &String, route: &str| {
+            let url = format!("{}/v1/{mount}/{route}/{name}", address.trim_end_matches('/'));
             match WebTarget::new(&url, ca_file) {
                 Ok(target) if target.is_protected() => Ok(target.with_retries()),
                 Ok(_) => Err(StartError::config(UNPROTECTED)),
                 Err(error) => Err(StartError::config(format!("--old-server: {error}"))),
             }
         };
-        let targets = addresses.iter().map(target).collect::<Result<_, _>>()?;
-        Ok(Endpoint { server: Arc::clone(self), targets })
+        let targets = |route: &str| {
+            addresses.iter().map(|address| target(address, route)).collect::<Result<Vec<_>, _>>()
+        };
+        let (decryptions, descriptions) = (targets("decrypt")?, targets("keys")?);
+        Ok(Endpoint { server: Arc::clone(self), decryptions, descriptions })
     }
 }
 
 impl Endpoint {
-    /// Returns a result for each item, in order.
-    pub(super) async fn decrypt(&self, items: &[Fields<'_>]) -> Result<Results<Bytes>, Failure> {
+    /// Returns the key's newest version, from the first address that tells it.
+    pub(super) async fn newest_version(&self) -> Result<KeyVersion, String> {
+        let _place = self.server.calls.acquire().await;
+        let (token, mut reasons) = (self.server.token.current(), Vec::new());
+        let headers = [("x-vault-token", token.as_str()), ("x-vault-request", "true")];
+        for target in &self.descriptions {
+            match target.get_truncating(&headers, OLD_SERVER_TIMEOUT, MAX_DESCRIPTION).await {
+                Ok(response) => match read_version(&response.body) {
+                    Some(version) => return Ok(version),
+                    None => reasons.push(format!("{target}: status {}", response.status)),
+                },
+                Err(error) => reasons.push(format!("{target}: {error}")),
+            }
+        }
+        Err(reasons.join("; "))
+    }
+
+    /// Returns a result for each item of a request, in order.
+    pub(super) async fn decrypt(
+        &self,
+        request: Fields<'_>,
+        items: &[Fields<'_>],
+    ) -> Result<Results<Bytes>, Failure> {
         // Vault refuses a batch in which only some items have a context.
         let mut counts = [0; 2];
         let mut grouped = Results::new();
@@ -77,6 +104,14 @@ impl Endpoint {
             for name in ["ciphertext", "context", "associated_data"] {
                 if let Some(text) = item.text(name)?.filter(|text| !text.trim().is_empty()) {
                     input[name] = text.into();
+                }
+            }
+            // Vault's RSA ciphertexts do not tell their padding.
+            for fields in [request, *item] {
+                for name in ["padding_scheme", "decrypt_padding_scheme"] {
+                    if fields.value(name) == "pkcs1v15" || fields.value(name) == "oaep" {
+                        input["padding_scheme"] = fields.value(name).clone();
+                    }
                 }
             }
             let has_context = input.get("context").is_some();
@@ -94,8 +129,8 @@ impl Endpoint {
             .map_err(|_| outage("too many calls wait for it"))?;
         let (count, body) = (inputs.len(), json!({ "batch_input": inputs }).to_string());
         let (first, mut reasons) = (preferred.load(Ordering::Relaxed), Vec::new());
-        for place in (first..self.targets.len()).chain(0..first) {
-            let target = &self.targets[place];
+        for place in (first..self.decryptions.len()).chain(0..first) {
+            let target = &self.decryptions[place];
             match self.ask(target, &body, count).await {
                 Ok(results) => {
                     preferred.store(place, Ordering::Relaxed);
@@ -159,6 +194,11 @@ fn read_row(row: &Value) -> Result<Result<Bytes, Failure>, String> {
     }
 }
 
+fn read_version(description: &[u8]) -> Option<KeyVersion> {
+    let version = fields::parse(description).ok()?.0["data"]["latest_version"].as_u64()?;
+    KeyVersion::new(version.try_into().ok()?)
+}
+
 fn parse_token(text: &str) -> Result<Zeroizing<String>, String> {
     let token = text.trim();
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
@@ -188,5 +228,7 @@ const REFUSES: &str = "it refuses --old-token-file: renew the token, or let its 
 const MAX_ITEMS: usize = 100;
 /// The bytes that a response may add for each item, and for its envelope.
 const MAX_FRAMING: usize = 4096;
+/// The bytes of a key's description, which has up to a kilobyte for each version.
+const MAX_DESCRIPTION: usize = 4 << 20;
 /// Calls at a time. Each has its own connection.
 const MAX_CALLS: usize = 64;

@@ -6,6 +6,7 @@ use crate::{
     records::{self, Read, index, values},
 };
 use quorate_board::mandate::{Revision, Ruling};
+use quorate_recovery::reinstated;
 use quorate_store::Store;
 use quorate_types::{
     Action, Grantee, Hash, KeyName, Order, Revised, SetAccess, SetGroup, SetKeyState,
@@ -132,7 +133,7 @@ fn by_operators(store: &dyn Store, name: &KeyName, subject: &Revised) -> Read<Op
         if number > highest {
             (highest, operators.newest) = (number, Vec::new());
         }
-        operators.newest.extend((number == highest).then_some(order.action));
+        operators.newest.extend((number == highest).then(|| reinstated::binding(&order)));
     }
     Ok(operators)
 }

@@ -81,7 +81,7 @@ fn may_decide(local: &Local, order: &VerifiedOrder, named: &Hash) -> Result<bool
 }
 
 /// An order that was applied here.
-fn applied(local: &Local, hash: &Hash) -> Result<VerifiedOrder, RecordError> {
+pub(super) fn applied(local: &Local, hash: &Hash) -> Result<VerifiedOrder, RecordError> {
     let signed = records::order(&*local.store, hash)?.ok_or(RecordError::Damaged("order"))?;
     records::verified(&local.cluster(), &signed)
 }
@@ -94,7 +94,7 @@ fn hashes(orders: &[VerifiedOrder]) -> Vec<Hash> {
 const MAX_CUT: usize = 3_500;
 
 /// Returns the orders from a chain's head back to `oldest`; none if `oldest` is not in the chain.
-fn branch(
+pub(super) fn branch(
     local: &Local,
     chain: &ChainId,
     oldest: &Hash,

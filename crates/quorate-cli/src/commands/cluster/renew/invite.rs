@@ -1,41 +1,64 @@
-//! `quorate cluster renew --invite`: the card of a node's next identity comes through a relay.
+//! `--invite` of `quorate cluster renew` and `replace`: the card of a node's next identity comes through
+//! a relay.
 
 use crate::{
     commands::relay::{self, Meeting, flush},
     context::{Context, require_operator},
     error::Failure,
+    io::output::print_line,
 };
 use quorate_board::sequel::is_code_of;
 use quorate_client::Operator;
 use quorate_rpc::room::topic;
 use quorate_types::{
-    Format, NodeCard,
-    invitation::{Guest, Occasion, Site},
+    Format, NodeCard, NodeEntry, RosterChain,
+    invitation::{Guest, Occasion, Site, code},
 };
+
+/// Returns the roster's node with this index.
+pub(super) fn node(operator: &Operator, index: u16) -> Result<NodeEntry, Failure> {
+    let cluster = operator.cluster();
+    let node = cluster.roster().nodes.iter().find(|node| node.index.get() == index);
+    node.cloned().ok_or_else(|| Failure::usage(format!("the roster has no node {index}")))
+}
 
 /// Returns the card, and the code with which the operator has confirmed it.
 pub(super) async fn card(
     cx: &Context,
     operator: &Operator,
-    index: u16,
+    site: Site,
+    occasion: Occasion,
+    anew: bool,
 ) -> Result<(NodeCard, String), Failure> {
     require_operator(operator)?;
-    let (home, cluster) = (cx.home()?, operator.cluster());
-    let node = cluster.roster().nodes.iter().find(|node| node.index.get() == index);
-    let guest = Guest::Node(Site::from(
-        node.ok_or_else(|| Failure::usage(format!("the roster has no node {index}")))?,
-    ));
+    let (home, cluster, guest) = (cx.home()?, operator.cluster(), Guest::Node(site.clone()));
     let (host, relay) = ((home.dir(), operator.identity()), relay::choose(cx, &home).await?);
-    let mut meeting = Meeting::open(host, &relay, Occasion::Renewal, vec![guest.clone()], true)?;
+    let mut meeting = Meeting::open(host, &relay, occasion, vec![guest.clone()], anew)?;
+    let is_new_machine = occasion == Occasion::Replacement;
+    if is_new_machine {
+        meeting.room.send(topic::ROSTER, RosterChain(cluster.chain().to_vec()).to_text());
+        print_line(format_args!(
+            "This invites {guest}. If the machine is elsewhere, repeat the command with --endpoint, \
+             --provider or --location.\ncode {} of cluster {}: read it to the administrator",
+            code(cluster.roster_hash().as_bytes()),
+            cluster.roster().cluster
+        ))?;
+    }
     let (_, bytes) =
         meeting.collect(&meeting.guests(|_| true), topic::CARD, 1).await?.swap_remove(0);
     let card = NodeCard::from_bytes(&bytes).map_err(Failure::verification)?;
+    if is_new_machine && Site::from(&card.entry) != site {
+        let text = format!("the card that has arrived is not for {guest}: begin with --anew");
+        return Err(Failure::verification(text));
+    }
     let code = quorate_host::ask::code(&format!("Code of {guest}"), |typed| {
         is_code_of(typed, &card.entry.identity)
     });
     let code = code.map_err(Failure::verification)?;
     meeting.room.send(&topic::received(guest.name()), []);
     flush(&mut meeting.room).await?;
-    meeting.end()?;
+    if !is_new_machine {
+        meeting.end()?;
+    }
     Ok((card, code))
 }

@@ -5,7 +5,7 @@ use super::{
     stuck, told,
 };
 use crate::{
-    commands::review,
+    commands::{review, share::many::warn_of_waiting},
     error::{Failure, code},
     io::output::{Render, Report, count},
     ordering::{
@@ -20,7 +20,7 @@ use quorate_client::{
     Operator,
     admin::hint,
     board::Papers,
-    custody::{Identities, OpenRenewal},
+    custody::{Identities, NodeIdentity, OpenRenewal},
     ordering::Receipt,
     renewal::{Counts, Sequel},
 };
@@ -31,6 +31,9 @@ use tokio::time::{Instant, sleep};
 
 /// The keys that move concurrently: as many as one call to a node carries.
 const AT_ONCE: usize = 64;
+
+const WAYS_ON: &str = "if a node stays away or keeps a key frozen, quorate cluster apply \
+    --allow-absent 1 goes on without it; replace a halted one with quorate cluster replace NODE --invite";
 
 /// What a run has done, and what remains.
 #[derive(Default)]
@@ -53,6 +56,8 @@ struct Standing {
     unerased: Option<NodeEntry>,
     /// The renewed nodes that still need a canary.
     unappointed: Vec<NodeEntry>,
+    /// The new node, if the command is a replacement.
+    replaced: Option<NodeIdentity>,
 }
 
 /// Takes keys, schedules and mandates to the newest roster, and reports what is open and what is due.
@@ -74,7 +79,12 @@ pub(super) async fn finish(operator: &Operator, args: &ClusterRenew) -> Result<R
     let left =
         async { tokio::join!(unerased(operator, &identities), canaries::unappointed(operator)) };
     let (unerased, unappointed) = told(operator, "looking for what is left to do", left).await;
-    let standing = Standing { run, identities, next, unerased, unappointed };
+    let mut standing = Standing { run, identities, next, unerased, unappointed, replaced: None };
+    if args.replacing {
+        let mut current = standing.identities.current.iter();
+        standing.replaced = current.find(|new| Some(new.node.index.get()) == args.index).cloned();
+        (standing.next, standing.unerased) = (None, None);
+    }
     if !standing.run.unsigned.is_empty() {
         strict::note(code::PENDING, "the renewal needs further signatures");
     }
@@ -91,6 +101,7 @@ async fn carry_out(
     if sequel.all().is_empty() {
         return Ok(run);
     }
+    told(operator, "reading the waiting orders", warn_of_waiting(operator)).await;
     let awaiting = sequel.awaiting(&operator.identity().public());
     if !awaiting.is_empty() {
         review::ask(&describe(&sequel, &awaiting), "Sign these", args.yes)?;
@@ -101,8 +112,12 @@ async fn carry_out(
     if orders.is_empty() && mandates.is_empty() {
         return Ok(run);
     }
-    told(operator, "waiting for the new identity to serve", await_successors(operator, identities))
-        .await?;
+    told(
+        operator,
+        "waiting for the new identity to serve",
+        await_successors(operator, identities, args),
+    )
+    .await?;
     for mandate in &mandates {
         let taking = step::take(ordering(operator), mandate, Step::Submit);
         match told(operator, "giving a mandate again", taking).await.failure {
@@ -132,7 +147,11 @@ async fn carry_out(
 
 /// Waits until the nodes serve that have taken over from a former identity. A move without them would
 /// leave them without a share.
-async fn await_successors(operator: &Operator, identities: &Identities) -> Result<(), Failure> {
+async fn await_successors(
+    operator: &Operator,
+    identities: &Identities,
+    args: &ClusterRenew,
+) -> Result<(), Failure> {
     let cluster = operator.cluster();
     let moving = identities.open.iter().filter(|open| open.unmoved().is_some());
     let successors: Vec<_> =
@@ -154,6 +173,11 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
                 last_seen = Instant::now();
                 (begun + RENEWAL_CATCH_UP, "It is still in quarantine: see quorate cluster status")
             }
+            _ if args.replacing => (
+                last_seen + RENEWAL_WAIT,
+                "Its administrator starts it, and its log says what it waits for. If that machine is \
+                 lost too, begin again with --invite --anew",
+            ),
             _ => (
                 last_seen + RENEWAL_WAIT,
                 "If it runs and has not switched, its administrator gives it this home's roster.json: \
@@ -163,7 +187,8 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
         if Instant::now() >= end {
             let text = format!(
                 "{name} does not serve under its new identity, so no key has moved. {advice}. To \
-                 continue, run: quorate cluster renew"
+                 continue, run: {}",
+                args.command()
             );
             return Err(Failure::with_code(code::NO_QUORUM, text));
         }
@@ -197,11 +222,15 @@ async fn unerased(operator: &Operator, identities: &Identities) -> Option<NodeEn
 impl Run {
     fn ends(&self) -> Option<Failure> {
         let Some(worst) = Failure::worst(&self.failures) else {
-            let text = "the renewal stays open until all can follow; then run it again";
+            let text = "the renewal stays open until all can follow; then run it again. To give a key \
+                        other nodes or terms: quorate share reshare KEY";
             return (!self.stuck.is_empty()).then(|| Failure::new(text));
         };
         let mut lines: Vec<_> = self.failures.iter().take(SHOWN).map(ToString::to_string).collect();
         let left = count(self.failures.len(), "key or mandate is", "keys or mandates are");
+        if worst.code != code::WAITING {
+            lines.push(WAYS_ON.into());
+        }
         lines.push(format!("{left} left; to continue, run: quorate cluster renew"));
         Some(worst.summarized(lines.join("\n")))
     }
@@ -231,6 +260,12 @@ impl Render for Standing {
             return lines.join("\n");
         }
         lines.push("no renewal is open: the nodes hold no share beside a former identity".into());
+        lines.extend(self.replaced.iter().map(|NodeIdentity { node, since, .. }| {
+            format!(
+                "{} is replaced, by the roster of {since}; erase the old disk and its snapshots",
+                node.name
+            )
+        }));
         lines.extend(self.unerased.iter().map(|node| {
             format!(
                 "{} shows no log of its former identity. If it was renewed in its home, its \

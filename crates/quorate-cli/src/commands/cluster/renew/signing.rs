@@ -3,7 +3,7 @@
 //! A signer signs the sequel first. So a roster that has its signatures never lacks those of its moves.
 
 use super::{
-    ClusterRenew, SHOWN, canaries, describe, read_identities, read_sequel, sign_papers, stuck, told,
+    ClusterRenew, SHOWN, describe, read_identities, read_sequel, sign_papers, stuck, told,
 };
 use crate::{
     commands::{
@@ -23,11 +23,11 @@ use crate::{
 };
 use quorate_client::{
     Operator,
-    admin::{KeyAtRisk, RosterDraft},
+    admin::{KeyAtRisk, RosterConsent, RosterDraft},
     board::{Papers, Pending},
     custody::Identities,
-    ordering::Receipt,
-    renewal::{Awaits, Upcoming},
+    ordering::{Ordering, Receipt},
+    renewal::{Awaits, Sequel, Upcoming},
 };
 use quorate_types::{Millis, NodeCard, NodeEntry, Roster};
 use serde_json::json;
@@ -55,16 +55,15 @@ pub(super) async fn propose(
     }
     let mut lines = roster_lines(&draft);
     lines.extend(delay);
-    lines.extend(
-        told(operator, CHECKING, canaries::check(operator, node, args.accept_no_spare)).await?,
-    );
+    let checking = admin.check_renewal(draft.roster(), !args.accept_no_spare, &[]);
+    lines.extend(told(operator, CHECKING, checking).await?);
     told(operator, CHECKING, caution(operator, &Papers::Roster(draft.chain()))).await;
     sign_sequel(operator, draft.roster(), Some(lines), args).await?;
     let papers = Papers::Roster(admin.sign_roster(&draft)?.chain);
     // Signing the sequel takes time, so the guards run again.
     let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
-    let taking = step::take(ordering(operator).proposal_life(life), &papers, Step::Advance);
-    standing(operator, node, told(operator, DELIVERING, taking).await)
+    let taking = step::take(consenting(operator, args).proposal_life(life), &papers, Step::Advance);
+    standing(operator, node, told(operator, DELIVERING, taking).await, args)
 }
 
 /// Adds this operator's signatures to a renewal that another has begun, and submits it if it is due.
@@ -73,65 +72,83 @@ pub(super) async fn join(
     next: &Upcoming,
     args: &ClusterRenew,
 ) -> Result<Option<Report>, Failure> {
-    let (ordering, own) = (ordering(operator), operator.identity().public());
+    // Either command continues either procedure, and the proposer has said which one it is.
+    let replacing = !told(operator, CHECKING, operator.is_renewal(&next.roster)).await?;
+    let kind = &ClusterRenew { replacing, ..args.clone() };
+    let (ordering, own) = (consenting(operator, args), operator.identity().public());
     let pending = match &next.awaits {
         Awaits::Signatures(pending) => pending,
         Awaits::CoolingOff(_) => {
-            sign_sequel(operator, &next.roster, None, args).await?;
+            let warnings = told(operator, CHECKING, check(operator, next, kind)).await?;
+            warnings.iter().for_each(|line| eprintln!("{line}"));
+            told(operator, CHECKING, caution(operator, &next.papers)).await;
+            sign_sequel(operator, &next.roster, None, kind).await?;
             let taking = step::take(ordering, &next.papers, Step::Submit);
-            return standing(operator, &next.node, told(operator, DELIVERING, taking).await);
+            return standing(operator, &next.node, told(operator, DELIVERING, taking).await, args);
         }
     };
     let has_signed = pending.signers.contains(&own);
     if !pending.is_signed() && (has_signed || args.code.is_none()) {
         if has_signed {
-            sign_sequel(operator, &next.roster, None, args).await?;
+            sign_sequel(operator, &next.roster, None, kind).await?;
         }
-        return Ok(Some(awaiting(&next.node, pending)));
+        return Ok(Some(awaiting(&next.node, pending, args)));
     }
     let review =
         told(operator, CHECKING, ordering.review_pending(pending)).await.map_err(unsigned)?;
     let mut lines = review.roster().filter(|_| !pending.is_signed()).map(roster_lines);
-    if let Some(lines) = &mut lines {
-        // The proposer has decided about spares.
-        lines.extend(told(operator, CHECKING, canaries::check(operator, &next.node, true)).await?);
-        lines.extend(told(operator, CHECKING, delay(operator, &next.node)).await);
-        lines.extend(review::cautions(&review));
+    let mut warnings = told(operator, CHECKING, check(operator, next, kind)).await?;
+    warnings.extend(review::cautions(&review));
+    match &mut lines {
+        Some(lines) => lines.extend(warnings),
+        None => warnings.iter().for_each(|line| eprintln!("{line}")),
     }
-    sign_sequel(operator, &next.roster, lines, args).await?;
+    sign_sequel(operator, &next.roster, lines, kind).await?;
     let taking = step::take(ordering, &next.papers, Step::Approve(pending, Box::new(review)));
-    standing(operator, &next.node, told(operator, DELIVERING, taking).await)
+    standing(operator, &next.node, told(operator, DELIVERING, taking).await, args)
+}
+
+fn consenting<'a>(operator: &'a Operator, args: &ClusterRenew) -> Ordering<'a> {
+    let mut consent = RosterConsent::default();
+    consent.accept_no_spare = args.accept_no_spare;
+    ordering(operator).consent(consent)
+}
+
+/// Repeats the proposer's checks, and returns the warnings. The submission counts the spare shares.
+async fn check(
+    operator: &Operator,
+    next: &Upcoming,
+    kind: &ClusterRenew,
+) -> Result<Vec<String>, Failure> {
+    let mut warnings = Vec::new();
+    if !kind.replacing {
+        warnings = Box::pin(admin(operator).check_renewal(&next.roster, false, &[])).await?;
+    }
+    warnings.extend(delay(operator, &next.node).await);
+    Ok(warnings)
 }
 
 /// Asks once for the sequel and, if it comes with its lines, for the roster. Signs only the sequel.
-async fn sign_sequel(
+pub(super) async fn sign_sequel(
     operator: &Operator,
     roster: &Roster,
     roster_lines: Option<Vec<String>>,
     args: &ClusterRenew,
 ) -> Result<(), Failure> {
     let mut sequel = read_sequel(operator, roster).await?;
-    if roster_lines.is_some() {
-        refuse_immovable(&sequel.immovable)?;
-        // The roster would get this signature, and the moves of the unread keys would not.
-        if sequel.is_interrupted {
-            let text = format!(
-                "nothing is signed, since not every key could be read; run this command again:\n{}",
-                stuck(&sequel).join("\n")
-            );
-            return Err(Failure::with_code(code::NO_QUORUM, text));
-        }
-    }
+    refuse_stuck(&sequel, args)?;
+    sequel.declares_renewal = !args.replacing;
     let awaiting = sequel.awaiting(&operator.identity().public());
     if roster_lines.is_none() && awaiting.is_empty() {
+        describe(&sequel, &awaiting).iter().for_each(|line| eprintln!("{line}"));
         return Ok(());
     }
     let lines = [roster_lines.unwrap_or_default(), describe(&sequel, &awaiting)].concat();
-    review::ask(&lines, "Sign this renewal", args.yes)?;
+    review::ask(&lines, &format!("Sign this {}", args.noun()), args.yes)?;
     sign_papers(operator, &mut sequel).await
 }
 
-fn roster_lines(draft: &RosterDraft) -> Vec<String> {
+pub(super) fn roster_lines(draft: &RosterDraft) -> Vec<String> {
     let mut lines = describe_roster(draft.follows(), draft.roster());
     lines.extend(review::seal::describe(draft.seal(), draft.follows().roster()));
     lines
@@ -176,8 +193,8 @@ async fn delay(operator: &Operator, renewed: &NodeEntry) -> Option<String> {
     let away: Vec<&str> = away.map(|node| node.name.as_str()).collect();
     (!away.is_empty()).then(|| {
         format!(
-            "THE MOVE WAITS for {}: a key needs all of its nodes to move, unless its schedule \
-             allows absences, and lacks the share of {} until then. Renew when all nodes serve, and \
+            "THE MOVE WAITS for {}: a key needs all of its nodes to move, unless its terms \
+             allow absences, and lacks the share of {} until then. Renew when all nodes serve, and \
              replace a lost one first",
             away.join(", "),
             renewed.name
@@ -185,7 +202,10 @@ async fn delay(operator: &Operator, renewed: &NodeEntry) -> Option<String> {
     })
 }
 
-fn refuse_without_spare(versions: &[KeyAtRisk], delay: Option<&str>) -> Result<(), Failure> {
+pub(super) fn refuse_without_spare(
+    versions: &[KeyAtRisk],
+    delay: Option<&str>,
+) -> Result<(), Failure> {
     if versions.is_empty() {
         return Ok(());
     }
@@ -206,13 +226,28 @@ fn refuse_without_spare(versions: &[KeyAtRisk], delay: Option<&str>) -> Result<(
     Err(Failure::with_code(code::REFUSED, text))
 }
 
-/// Such a version would lose the node's share for good, and keep the renewal open.
-fn refuse_immovable(reasons: &[String]) -> Result<(), Failure> {
-    if reasons.is_empty() {
+/// Stops before the roster if a version would lose the node's share, and keep the renewal open. A lost
+/// node's share is gone already.
+fn refuse_stuck(sequel: &Sequel, args: &ClusterRenew) -> Result<(), Failure> {
+    let (reasons, fate) = if !sequel.misplaced.is_empty() {
+        (
+            &sequel.misplaced,
+            "could not move to these nodes; quorate share reshare changes its terms",
+        )
+    } else if !sequel.immovable.is_empty() && !args.replacing {
+        (&sequel.immovable, "would lose the node's share for good")
+    } else if sequel.is_interrupted {
+        // The roster would go ahead, and the moves of the unread keys would not.
+        let text = format!(
+            "nothing is signed, since not every key could be read; run this command again:\n{}",
+            stuck(sequel).join("\n")
+        );
+        return Err(Failure::with_code(code::NO_QUORUM, text));
+    } else {
         return Ok(());
-    }
+    };
     let text = format!(
-        "nothing is signed, since {} would lose the node's share for good:\n{}",
+        "nothing is signed, since {} {fate}:\n{}",
         count(reasons.len(), "key version", "key versions"),
         reasons[..reasons.len().min(SHOWN)].join("\n")
     );
@@ -220,30 +255,33 @@ fn refuse_immovable(reasons: &[String]) -> Result<(), Failure> {
 }
 
 /// Says where a step has left the roster, unless it is in effect.
-fn standing(
+pub(super) fn standing(
     operator: &Operator,
     node: &NodeEntry,
     taken: Taken,
+    args: &ClusterRenew,
 ) -> Result<Option<Report>, Failure> {
     if let Receipt::Inbox(pending) = &taken.receipt {
-        return Ok(Some(awaiting(node, pending)));
+        return Ok(Some(awaiting(node, pending, args)));
     }
     // A proof that is missing does not keep the keys from moving, and the closing demands it again.
     RosterReport::submitted(operator.cluster(), None, taken).map(|_| None).map_err(|failure| {
         let when = if failure.code == code::WAITING { "afterwards" } else { "to continue" };
-        failure.reworded(|why| format!("{why}\n{when}, any operator runs: quorate cluster renew"))
+        failure.reworded(|why| format!("{why}\n{when}, any operator runs: {}", args.command()))
     })
 }
 
-fn awaiting(node: &NodeEntry, pending: &Pending) -> Report {
+fn awaiting(node: &NodeEntry, pending: &Pending, args: &ClusterRenew) -> Report {
     let (name, got, needed) = (&node.name, pending.signers.len(), pending.needed);
+    let noun = args.noun();
+    let command =
+        if args.replacing { args.command() } else { format!("quorate cluster renew {name}") };
     let text = format!(
-        "the renewal of {name} is proposed as order {}, and signed by {got} of {needed}\nnext, by \
-         another signer, with the code from the node's administrator: quorate cluster renew {name} \
-         --code CODE",
+        "the {noun} of {name} is proposed as order {}, and signed by {got} of {needed}\nnext, by \
+         another signer, with the code from the node's administrator: {command} --code CODE",
         pending.short_id()
     );
-    strict::note(code::PENDING, "the renewal needs further signatures");
+    strict::note(code::PENDING, &format!("the {noun} needs further signatures"));
     let json = json!({
         "done": false, "stage": "signatures", "node": node.index.get(),
         "order": pending.id.to_string(), "signatures": got, "needed": needed,

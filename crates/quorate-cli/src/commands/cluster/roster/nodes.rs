@@ -2,6 +2,7 @@
 
 use super::{Losing, RosterOut, change, report::RosterReport};
 use crate::{
+    commands::cluster::renew::replace::Guided,
     context::Context,
     error::Failure,
     io::{destination::protect_input, text_file},
@@ -65,27 +66,38 @@ pub(crate) async fn remove(cx: &Context, args: &ClusterRemove) -> Result<RosterR
 }
 
 #[derive(Debug, Default, Args)]
+#[command(mut_arg("node_file", |card| card.required(false)))]
 pub(crate) struct ClusterReplace {
     /// The node's name or index
     #[arg(value_name = "NODE")]
     pub(crate) index: u16,
     #[command(flatten)]
-    pub(crate) node: NodeFile,
+    pub(crate) guided: Box<Guided>,
+    #[command(flatten)]
+    pub(crate) node: Option<NodeFile>,
     #[command(flatten)]
     pub(crate) losing: Losing,
     #[command(flatten)]
     pub(crate) out: RosterOut,
 }
 
-/// Gives a node's index to a new identity.
+impl ClusterReplace {
+    pub(crate) fn is_guided(&self) -> bool {
+        self.node.is_none() && self.out.roster_out.is_none() && !self.losing.accept_lost_keys
+    }
+}
+
+/// Gives a node's index to the identity in a file.
 ///
 /// # Errors
 /// As [`add`].
 pub(crate) async fn replace(cx: &Context, args: &ClusterReplace) -> Result<RosterReport, Failure> {
-    protect_input(Some(&args.node.node_file), args.out.roster_out.as_deref())?;
+    let missing = || Failure::usage("--roster-out and --accept-lost-keys need --node-file");
+    let node = args.node.as_ref().ok_or_else(missing)?;
+    protect_input(Some(&node.node_file), args.out.roster_out.as_deref())?;
     change(cx, &args.out, false, |next| {
         next.accept_lost_keys = args.losing.accept_lost_keys;
-        Ok(next.replace_node(args.index, args.node.card()?)?)
+        Ok(next.replace_node(args.index, node.card()?)?)
     })
     .await
 }

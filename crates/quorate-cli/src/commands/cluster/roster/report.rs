@@ -8,7 +8,7 @@ use crate::{
     render,
 };
 use quorate_client::{admin::SubmittedRoster, ordering::Receipt};
-use quorate_types::{Cluster, Roster};
+use quorate_types::{Cluster, NodeEntry, Roster};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -117,6 +117,11 @@ fn next_steps(before: &Roster, cluster: &Cluster) -> Vec<String> {
             o.plain_name(),
             o.plain_name()
         )
+    }));
+    let is_successor =
+        |new: &&NodeEntry| before.node(new.index).is_some_and(|old| old.identity != new.identity);
+    lines.extend(after.nodes.iter().filter(is_successor).map(|NodeEntry { name, .. }| {
+        format!("once {name} serves, each signer moves keys, schedules and mandates: quorate cluster renew")
     }));
     // A change of nodes can require shares to move.
     if before.nodes != after.nodes || lines.is_empty() && !only_seals(cluster) {

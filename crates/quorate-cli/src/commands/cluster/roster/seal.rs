@@ -4,6 +4,7 @@ use super::{Changing, change, report::RosterReport};
 use crate::{context::Context, error::Failure};
 use clap::Args;
 use quorate_client::admin::internal::hash_prefix;
+use quorate_types::KeyName;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ClusterSeal {
@@ -13,6 +14,9 @@ pub(crate) struct ClusterSeal {
     /// Seal although fewer than its threshold of this key's nodes answer
     #[arg(long, value_name = "KEY")]
     pub(crate) except: Vec<String>,
+    /// Give up the name of this lost key, so that `apply` and applications can create it anew
+    #[arg(long, value_name = "KEY")]
+    pub(crate) free_name: Vec<KeyName>,
     /// Seal although a node or a coordinator states an earlier release, as one that lies could
     #[arg(long)]
     pub(crate) despite_earlier: bool,
@@ -27,6 +31,7 @@ pub(crate) async fn run(cx: &Context, args: &ClusterSeal) -> Result<RosterReport
         if args.despite_earlier {
             next.seal_despite_earlier();
         }
+        args.free_name.iter().for_each(|key| next.seal_freeing(key.clone()));
         args.except.iter().for_each(|key| next.seal_excepting(key));
         Ok(args.adopt.iter().try_for_each(|hash| next.seal_adopting(hash))?)
     })

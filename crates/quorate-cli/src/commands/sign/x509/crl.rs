@@ -2,7 +2,7 @@
 
 use super::{
     Signer, Signing, logged, read,
-    records::{LastList, Place, Reason, Records, Revocation, Revocations, serial_text},
+    records::{LastList, Place, Reason, Records, Revocation, Revocations, overtaken, serial_text},
 };
 use crate::{
     context::Context,
@@ -65,10 +65,12 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
              last list with --previous; if it has never signed one, say --first"
         )));
     }
-    // The turn lasts until the list is written, so that an older list never replaces a newer one.
     let _turn = records.take_turn().await?;
     let mut revocations = records.revocations().await?;
-    let last = records.last_list().await?.unwrap_or_default();
+    let recorded = records.last_list().await?;
+    let last = recorded.unwrap_or_default();
+    let output_state = || replaced_file(out).map(|file| (file.len(), file.modified().ok()));
+    let replaced = output_state();
     let mut known = last.number;
     for file in earlier_files(args) {
         let earlier = read_earlier(args, file, key)?;
@@ -92,13 +94,20 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     }
     // A crash before this leaves a list that nobody has, and one after it a gap in the numbers.
     let next_update = at.plus(u64::from(args.days) * Millis::DAY);
-    records.note_list(LastList { number, at, next_update }).await?;
-    if args.der {
-        return signer.write_bytes(document.der());
+    let new = LastList { number, at, next_update };
+    records.note_list(new, recorded, &revocations).await?;
+    if output_state() != replaced {
+        return Err(overtaken("the file of --out"));
     }
-    let facts =
-        json!({ "number": number, "revoked": list.revoked.len(), "next_update": next_update.0 });
-    signer.write(cx, &document, facts)
+    if args.der {
+        signer.write_bytes(document.der())?;
+    } else {
+        let revoked = list.revoked.len();
+        let facts = json!({ "number": number, "revoked": revoked, "next_update": next_update.0 });
+        signer.write(cx, &document, facts)?;
+    }
+    // No transaction spans the records and the output, so a list may still have come in between.
+    if records.last_list().await? == Some(new) { Ok(()) } else { Err(overtaken(&records)) }
 }
 
 /// Returns `--previous`, and the file that the new list replaces.
@@ -148,7 +157,7 @@ async fn take_over(
     for (serial, revocation) in &mut new {
         revocation.not_after = certificates.get(serial).map(|certificate| certificate.not_after);
     }
-    records.revoke(&new).await?;
+    records.revoke(&new, None).await?;
     revocations.append(&mut new);
     Ok(())
 }

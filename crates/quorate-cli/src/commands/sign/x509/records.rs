@@ -8,7 +8,8 @@
 //! ```
 //!
 //! They are in a store: a folder, or a database. A certificate has a record of its own under a
-//! random name, so issuing needs no lock. Revocations and lists take turns.
+//! random name, so issuing needs no lock. Revocations and lists take turns. A database can end a
+//! turn unnoticed, so their writes are also conditional on what they have read.
 
 use crate::{context::Context, error::Failure, time::now};
 use clap::{
@@ -70,7 +71,7 @@ pub(super) enum Reason {
 }
 
 /// The record of a revocation.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) struct Revocation {
     pub(super) at: Millis,
     pub(super) reason: Option<Reason>,
@@ -79,7 +80,7 @@ pub(super) struct Revocation {
 }
 
 /// The last revocation list that was signed.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct LastList {
     pub(super) number: u64,
     pub(super) at: Millis,
@@ -99,6 +100,9 @@ impl Records {
             Some(location) => location.clone(),
             None => state()?.join("authorities").into(),
         };
+        for warning in location.warnings() {
+            eprintln!("warning: {warning}");
+        }
         let store = if location.path().is_some() {
             // Folders of earlier releases have no head. A loss shows when a list is signed.
             Store::new(location, Missing::Ignore, None, None)
@@ -151,7 +155,8 @@ impl Records {
         if self.origin().await?.is_some() {
             return Ok(());
         }
-        self.write(&[self.put_json(ORIGIN, json!({ "at": now().0 }))]).await
+        let origin = self.put_json(ORIGIN, json!({ "at": now().0 }));
+        self.replace(&[origin], None, |_| Some(())).await
     }
 
     /// Returns the time at which the authority began here; zero if an earlier release has noted it.
@@ -175,7 +180,10 @@ impl Records {
 
     pub(super) async fn add(&self, certificate: &Document) -> Result<(), Failure> {
         let serial = serial_text(&Summary::parse(certificate.der())?.serial);
-        self.write(&[Change::put(self.name(&ISSUED.name(&serial)), certificate.to_pem())]).await
+        let change = Change::put(self.name(&ISSUED.name(&serial)), certificate.to_pem());
+        self.store.write(&[change]).await.map_err(failure)?;
+        self.store.mark();
+        Ok(())
     }
 
     /// Returns the file of a certificate, which a database does not have.
@@ -212,7 +220,12 @@ impl Records {
         self.read_all(REVOKED, &self.serials(REVOKED).await?, Revocation::parse).await
     }
 
-    pub(super) async fn revoke(&self, revocations: &Revocations) -> Result<(), Failure> {
+    /// Records revocations, each in place of `earlier`.
+    pub(super) async fn revoke(
+        &self,
+        revocations: &Revocations,
+        earlier: Option<Revocation>,
+    ) -> Result<(), Failure> {
         let change = |(serial, revocation): (&String, &Revocation)| {
             let fields = json!({
                 "at": revocation.at.0,
@@ -221,25 +234,27 @@ impl Records {
             });
             self.put_json(&REVOKED.name(serial), fields)
         };
-        self.write(&revocations.iter().map(change).collect::<Vec<_>>()).await
+        let changes: Vec<_> = revocations.iter().map(change).collect();
+        self.replace(&changes, earlier, Revocation::parse).await
     }
 
     pub(super) async fn last_list(&self) -> Result<Option<LastList>, Failure> {
-        let parse = |bytes: &[u8]| {
-            let json = parse_json(bytes)?;
-            Some(LastList {
-                number: json["number"].as_u64()?,
-                at: Millis(json["at"].as_u64()?),
-                next_update: Millis(json["next_update"].as_u64()?),
-            })
-        };
-        self.read(LAST_LIST, parse).await
+        self.read(LAST_LIST, LastList::parse).await
     }
 
-    pub(super) async fn note_list(&self, list: LastList) -> Result<(), Failure> {
+    /// Records a list, unless the last list or the revocations from which it was made have changed.
+    pub(super) async fn note_list(
+        &self,
+        list: LastList,
+        last: Option<LastList>,
+        revocations: &Revocations,
+    ) -> Result<(), Failure> {
+        if self.revocations().await? != *revocations {
+            return Err(overtaken(self));
+        }
         let LastList { number, at, next_update } = list;
         let fields = json!({ "number": number, "at": at.0, "next_update": next_update.0 });
-        self.write(&[self.put_json(LAST_LIST, fields)]).await
+        self.replace(&[self.put_json(LAST_LIST, fields)], last, LastList::parse).await
     }
 
     fn dir(&self) -> Option<PathBuf> {
@@ -296,9 +311,18 @@ impl Records {
         Change::put(self.name(rest), format!("{fields}\n"))
     }
 
-    async fn write(&self, changes: &[Change]) -> Result<(), Failure> {
+    /// Writes records that must still be `earlier`, as `parse` reads them.
+    async fn replace<T: Copy + PartialEq>(
+        &self,
+        changes: &[Change],
+        earlier: Option<T>,
+        parse: fn(&[u8]) -> Option<T>,
+    ) -> Result<(), Failure> {
         for chunk in changes.chunks(CHUNK) {
-            self.store.write(chunk).await.map_err(failure)?;
+            let written = self.store.write_if(chunk, |value| value.map(parse) == earlier.map(Some));
+            if !written.await.map_err(failure)? {
+                return Err(overtaken(self));
+            }
         }
         // The next command then notices a database that has lost this write.
         self.store.mark();
@@ -337,6 +361,17 @@ impl Series {
 
     fn serial(self, name: &str) -> Option<&str> {
         name.rsplit_once('/')?.1.strip_suffix(self.suffix)
+    }
+}
+
+impl LastList {
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let json = parse_json(bytes)?;
+        Some(Self {
+            number: json["number"].as_u64()?,
+            at: Millis(json["at"].as_u64()?),
+            next_update: Millis(json["next_update"].as_u64()?),
+        })
     }
 }
 
@@ -386,6 +421,10 @@ impl Reason {
 pub(super) fn serial_text(serial: &[u8]) -> String {
     let zeros = serial.iter().take_while(|byte| **byte == 0).count();
     hex::encode_upper(&serial[zeros.min(serial.len().saturating_sub(1))..])
+}
+
+pub(super) fn overtaken(place: impl fmt::Display) -> Failure {
+    Failure::new(format!("another command has changed {place} meanwhile: run this one again"))
 }
 
 /// Makes an authority's folders, which shows early whether they can be written.

@@ -57,7 +57,7 @@ pub(super) async fn revoke(cx: &Context, args: &CaRevoke) -> Result<Report, Fail
         reason: args.reason.or(earlier.and_then(|earlier| earlier.reason)),
         not_after: certificate.as_ref().map(|certificate| certificate.not_after),
     };
-    records.revoke(&[(serial.clone(), revocation)].into()).await?;
+    records.revoke(&[(serial.clone(), revocation)].into(), earlier).await?;
     let subject = certificate.map(|certificate| certificate.subject);
     let text = format!(
         "{serial} ({}) is recorded as revoked since {}\nverifiers learn of it only from the next \

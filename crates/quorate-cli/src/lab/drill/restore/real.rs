@@ -61,7 +61,7 @@ impl Examination {
         sources.add(&berths)?;
         let choices = Choices::new(now(), rand::random());
         let versions = verdicts(folder.survey(), &choices);
-        let plan = Proposal::new(sources, choices).map_err(|error| error.to_string());
+        let plan = Proposal::rehearsal(sources, choices).map_err(|error| error.to_string());
         let mut faults = faults(folder);
         faults.extend(plan.as_ref().err().map(|error| format!("a restore has no plan: {error}")));
         let mut examination =

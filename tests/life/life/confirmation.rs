@@ -1,0 +1,118 @@
+//! The confirmation of a recovery, and the outcomes that the model leaves to its sources.
+
+use super::{Life, orders::UNPROVEN};
+use crate::{
+    failure::Result,
+    model::Subject,
+    step::{Decision, Name, Party, Phase, Scope, Setting, Source, Step},
+    world::{list, text},
+};
+
+impl Life {
+    pub(super) fn confirm_first(&mut self) -> Result {
+        let (recovery, mut papers) = self.recovery();
+        papers.confirmation = format!("recovery confirm {} --yes", papers.folder);
+        if !matches!(recovery.source, Source::Disks(_)) && self.model.operators != [1, 2, 3] {
+            papers.confirmation += &self.ended_restrictions(&papers.folder);
+        }
+        if recovery.lacks_proof {
+            papers.confirmation += " --accept-doubts";
+            let disabled = self.model.keys.iter().filter(|(_, key)| key.is_disabled);
+            papers.confirmation.extend(disabled.map(|(name, _)| format!(" --except {name}")));
+        }
+        // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
+        self.world.quorate(&self.homes(None)[0], &papers.confirmation).exits(&[0, UNPROVEN])?;
+        *self.recoveries.last_mut().expect("it is planned") = papers;
+        self.model.foresee(Step::Recovery(Phase::FirstConfirm));
+        Ok(())
+    }
+
+    pub(super) fn confirm_last(&mut self) -> Result {
+        let ran = self.world.quorate(&self.operator(), &self.recovery().1.confirmation);
+        let report = ran.exits(self.done(Decision::Seal))?.json();
+        // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.
+        if list(&report["untaken_withdrawals"]).next().is_some() && !self.model.doubts.is_empty() {
+            for (name, key) in &mut self.model.keys {
+                key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());
+            }
+        }
+        self.model.foresee(Step::Recovery(Phase::LastConfirm));
+        self.resolve_doubts()
+    }
+
+    /// A restore lists an ended restriction again if a signer of its end has left. Operators read the
+    /// list before they confirm. Returns the options with which they drop those.
+    fn ended_restrictions(&self, folder: &str) -> String {
+        let shown = self.world.quorate(&self.operator(), &format!("recovery confirm {folder}"));
+        let lines = shown.stderr.lines().skip_while(|line| !line.contains("--drop takes")).skip(1);
+        let (mut entry, mut options) = (String::new(), String::new());
+        for line in lines.take_while(|line| line.starts_with(' ')).map(str::trim) {
+            match line.strip_prefix("order ").and_then(|rest| rest.split_once(',')) {
+                Some((id, _)) if self.has_ended(&std::mem::take(&mut entry)) => {
+                    options += &format!(" --drop {id}")
+                }
+                Some(_) => {}
+                None => entry += line,
+            }
+        }
+        options
+    }
+
+    fn has_ended(&self, entry: &str) -> bool {
+        let key = Name::ALL.into_iter().find(|name| entry.contains(&name.to_string()));
+        let scope = if entry.contains("group web") { Scope::Group } else { Scope::Everybody };
+        let setting = match key {
+            _ if entry.starts_with("freeze") => {
+                return !self
+                    .model
+                    .freezes
+                    .keys()
+                    .any(|target| entry.contains(&format!("{target:?}")));
+            }
+            _ if entry.starts_with("COOLING-OFF") => Setting::CoolingOff(key),
+            _ if entry.starts_with("require hybrid") => Setting::HybridRule,
+            _ if entry.starts_with("keys need one") => Setting::OwnerRule,
+            _ if entry.starts_with("a refresh") => Setting::RefreshRule,
+            Some(name) => Setting::Approval(name, scope),
+            None => return false,
+        };
+        !self.model.has(setting)
+    }
+
+    /// A withdrawal that was only signed, or is newer than the backup, acts if a source has it. The
+    /// model takes that loss from the reports. It takes no gain, and no loss of a key.
+    fn resolve_doubts(&mut self) -> Result {
+        for subject in self.model.doubts.clone() {
+            match subject {
+                Subject::Grants(name) if self.model.keys.contains_key(&name) => {
+                    let granted = self.granted(name)?;
+                    self.model.key_mut(name).grants.retain(|to| granted.contains(to));
+                }
+                Subject::State(name) if self.model.keys.contains_key(&name) => {
+                    let listed = self.read(&format!("key list --prefix {name}"))?;
+                    self.model.key_mut(name).is_disabled |= listed[0]["state"] == "disabled";
+                }
+                Subject::Group => {
+                    let group = &self.read("group list")?[0];
+                    let parties = list(&group["members"]).chain(list(&group["issuers"]));
+                    let names: Vec<&str> = parties.map(|party| text(&party["name"])).collect();
+                    self.model.members.retain(|party| names.contains(&&*party.to_string()));
+                    self.model.release_leavers();
+                }
+                Subject::Clients => {
+                    let clients = self.read("client list")?;
+                    for party in Party::ALL.into_iter().skip(1) {
+                        let identity = &self.identities[&party.to_string()];
+                        if list(&clients).any(|client| {
+                            client["revoked"] == true && identity.ends_with(text(&client["key"]))
+                        }) {
+                            self.model.revoked.insert(party);
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

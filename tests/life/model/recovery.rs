@@ -1,0 +1,296 @@
+//! What a recovery brings back, which risks its operators have to accept, and what can happen meanwhile.
+
+use super::{Key, Model, Subject, Version, WEEK};
+use crate::step::{
+    Choice, Committee, Decision, Duty, Name, Nodes, Phase, Scope, Source, Step, Target,
+};
+use std::{collections::BTreeSet, rc::Rc};
+
+/// A recovery that is not confirmed yet. The rest of the model already has its outcome.
+#[derive(Clone, Debug)]
+pub(crate) struct Recovery {
+    pub(crate) next: Phase,
+    pub(crate) source: Source,
+    /// The nodes whose present disks are sources.
+    pub(crate) disks: Nodes,
+    /// The nodes whose disks from before the last recovery are sources too.
+    pub(crate) late_disks: Nodes,
+    pub(crate) adopted: BTreeSet<Name>,
+    /// The keys of which a version does not come back.
+    pub(crate) losses: BTreeSet<Name>,
+    /// The births of the versions that were destroyed since the backup. A later seal voids them.
+    pub(crate) destroyed: BTreeSet<usize>,
+    /// The backup is from an earlier roster.
+    pub(crate) may_lack_seal: bool,
+    /// Fewer of the roster's nodes than the highest threshold state what they have applied.
+    pub(crate) lacks_proof: bool,
+}
+
+impl Model {
+    pub(super) fn can_recover(&self, source: Source) -> bool {
+        match source {
+            Source::Disks(disks) => {
+                let fates: Vec<_> =
+                    self.living().map(|(name, ..)| self.is_saved(name, disks)).collect();
+                disks.is_within(self.running())
+                    && fates.contains(&Some(true))
+                    && !fates.contains(&None)
+            }
+            Source::Backup => self.copy.iter().flat_map(|copy| &copy.keys).any(|(name, key)| {
+                let is_void = self.has_old_copy() && self.is_past(self.keys[name].deletion);
+                key.deletion.is_none() && !is_void
+            }),
+            Source::LateDisks(choice) => {
+                let clashes = self.late_keys().any(|(name, _)| self.keys.contains_key(name));
+                self.late_keys().next().is_some()
+                    && self.before_loss.iter().all(|then| then.nodes.is_within(self.nodes))
+                    && (choice == Choice::Older || clashes && self.living().next().is_some())
+            }
+        }
+    }
+
+    /// Returns whether the last copy of the backup is from an earlier roster.
+    pub(crate) fn has_old_copy(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.rosters < self.rosters)
+    }
+
+    /// Returns `None` unless the disks are known to suffice for all versions of a key, or for none.
+    fn is_saved(&self, name: Name, disks: Nodes) -> Option<bool> {
+        let versions = || self.living().filter(|(key, ..)| *key == name).map(|(.., v)| v);
+        let suffice = |v: &Version, nodes: Nodes| {
+            nodes.and(disks).count() + v.in_former_homes.and(disks).count() >= v.committee.threshold
+        };
+        if versions().all(|v| suffice(v, v.holders)) {
+            return Some(true);
+        }
+        versions().all(|v| !suffice(v, v.committee.nodes.minus(v.replaced))).then_some(false)
+    }
+
+    fn late_keys(&self) -> impl Iterator<Item = (&Name, &Key)> {
+        let keys = self.before_loss.iter().flat_map(|then| &then.keys);
+        keys.filter(|(name, key)| self.lost.contains(name) && key.deletion.is_none())
+    }
+
+    /// Returns whether the old nodes have stopped, and the new ones have no keys yet.
+    pub(crate) fn is_down(&self) -> bool {
+        self.recovery
+            .as_ref()
+            .is_some_and(|r| matches!(r.next, Phase::Sign | Phase::Deal | Phase::Run))
+    }
+
+    /// Returns whether a step can come between the stages of a recovery.
+    pub(super) fn fits_recovery(&self, recovery: &Recovery, step: Step) -> bool {
+        let has_servers = !matches!(recovery.next, Phase::Sign | Phase::Deal);
+        let has_keys = !self.is_down();
+        match step {
+            Step::Recovery(Phase::Run) => self.living().all(|(.., v)| {
+                v.alternatives
+                    .iter()
+                    .chain([&v.committee])
+                    .all(|c| c.nodes.and(self.away).count() <= c.most_absences())
+            }),
+            Step::Recovery(_) | Step::Kill(_) | Step::Wait | Step::Start(_) => true,
+            Step::Stop(_) => has_servers && self.away.count() == 0,
+            Step::RestartCoordinator => has_servers,
+            Step::Doctor | Step::Admin(_, Duty::SignCanary | Duty::WithdrawCanary) => has_keys,
+            Step::Inbox(decision) | Step::File(decision) => {
+                has_keys
+                    && self.can_decide(decision)
+                    && self.precedes_confirmation(recovery, decision)
+            }
+            _ => false,
+        }
+    }
+
+    /// No earlier rule binds before the confirmation, and only that settles the model's doubts.
+    fn precedes_confirmation(&self, recovery: &Recovery, decision: Decision) -> bool {
+        use Decision::*;
+        let is_sure = |subject: &Subject| !self.doubts.contains(subject);
+        let fits = match decision {
+            Grant(..) | Join(_) => {
+                recovery.next == Phase::FirstConfirm && is_sure(&Subject::Clients)
+            }
+            Ungrant(..) | Leave(_) | AddClient(_) | Revoke(_) | Freeze(_) | FreezeAlone(_) => true,
+            _ => false,
+        };
+        fits && !self.must_wait(decision) && self.subjects(decision).iter().all(is_sure)
+    }
+
+    pub(super) fn take_phase(&mut self, phase: Phase) {
+        let next = match phase {
+            Phase::Plan(source) => return self.plan_recovery(source),
+            Phase::Sign => Phase::Deal,
+            Phase::Deal => Phase::Run,
+            Phase::Run => {
+                for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+                    version.holders = version.holders.minus(self.away);
+                }
+                Phase::FirstConfirm
+            }
+            Phase::FirstConfirm => Phase::LastConfirm,
+            Phase::LastConfirm => {
+                self.recovery = None;
+                return;
+            }
+        };
+        self.recovery.as_mut().expect("it is planned").next = next;
+    }
+
+    fn plan_recovery(&mut self, source: Source) {
+        let before = self.clone();
+        let (mut adopted, mut late_disks) = Default::default();
+        let (disks, witnesses) = match source {
+            Source::Disks(disks) => {
+                self.keys.retain(|name, _| before.is_saved(*name, disks) == Some(true));
+                (disks, disks)
+            }
+            Source::Backup => {
+                self.return_to_copy();
+                (Nodes::default(), self.running())
+            }
+            Source::LateDisks(choice) => {
+                adopted = self.late_keys().map(|(name, _)| *name).collect();
+                late_disks = self.adopt_late_keys(choice);
+                (self.running(), self.running())
+            }
+        };
+        let (kept, living) = (self.births(), before.living().map(|(.., v)| v.birth).collect());
+        let is_short = |key: &Key| key.versions.iter().any(|v| !kept.contains(&v.birth));
+        let losses = before.keys.iter().filter(|(_, key)| is_short(key)).map(|(name, _)| *name);
+        let highest =
+            before.living().chain(self.living()).map(|(.., v)| v.committee.threshold).max();
+        let recovery = Recovery {
+            next: Phase::Sign,
+            source,
+            disks,
+            late_disks,
+            adopted,
+            losses: losses.collect(),
+            destroyed: &before.births() - &living,
+            may_lack_seal: source == Source::Backup && before.has_old_copy(),
+            lacks_proof: Some(witnesses.count()) < highest,
+        };
+        if !self.is_earlier_release {
+            self.lost.extend(&recovery.losses | &self.unborn);
+            self.lost.retain(|name| !self.keys.contains_key(name));
+        }
+        let is_mendable = matches!(source, Source::Disks(_)) && !recovery.losses.is_empty();
+        self.before_loss = is_mendable.then(|| Rc::new(before));
+        self.recovery = Some(recovery);
+        self.expire();
+        self.recover();
+    }
+
+    fn births(&self) -> BTreeSet<usize> {
+        self.keys.values().flat_map(|key| &key.versions).map(|version| version.birth).collect()
+    }
+
+    /// What is newer than the copy is lost, except for what the planner's home knows: the rosters and
+    /// the owner's rule.
+    fn return_to_copy(&mut self) {
+        let copy = self.copy.take().expect("a restore has a copy");
+        let Self { now, births, nodes, indices, operators, rosters, .. } = *self;
+        *self = Self {
+            away: nodes.minus(copy.running()),
+            files: self.files.clone(),
+            unborn: &self.unborn | &copy.unborn,
+            has_owner: self.has_owner || copy.has_owner,
+            ..Self { now, births, nodes, indices, operators, rosters, ..*copy }
+        };
+        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+            version.alternatives.extend(version.ordered.take());
+            let thresholds = version.alternatives.iter().map(|c| c.threshold);
+            let lowest = thresholds.fold(version.committee.threshold, usize::min);
+            version.alternatives.extend(version.former.iter().filter(|c| c.threshold > lowest));
+            for committee in version.alternatives.iter_mut().chain([&mut version.committee]) {
+                *committee = among(nodes, *committee);
+            }
+        }
+    }
+
+    /// Lost keys return with their grants, freezes and rules. Returns the nodes that had their disks.
+    fn adopt_late_keys(&mut self, choice: Choice) -> Nodes {
+        let then = self.before_loss.clone().expect("a rescue has lost keys");
+        let mut names: Vec<Name> = self.late_keys().map(|(name, _)| *name).collect();
+        names.retain(|name| choice == Choice::Older || !self.keys.contains_key(name));
+        for name in names {
+            self.keys.insert(name, then.keys[&name].clone());
+            self.freezes.remove(&Target::Key(name));
+            self.freezes.extend(then.freezes.get_key_value(&Target::Key(name)));
+            self.cooling.remove(&Some(name));
+            self.cooling.extend(then.cooling.get(&Some(name)));
+            if then.operators != self.operators {
+                self.doubts.insert(Subject::Grants(name));
+            }
+        }
+        then.running()
+    }
+
+    /// Keys, grants and rules come back on new nodes. What waited or named the old nodes ends.
+    fn recover(&mut self) {
+        (self.mandate, self.backups, self.copy, self.renewal) = (None, None, None, None);
+        (self.has_reader, self.has_had_mandate, self.is_backup_mistyped) = (false, false, false);
+        (self.waiting, self.canaries) = Default::default();
+        (self.away, self.suspects, self.unerased) = Default::default();
+        self.freezes.retain(|_, lone| lone.is_none_or(|f| self.operators.contains(&f.author)));
+        self.keys.retain(|_, key| key.deletion.is_none_or(|date| self.now < date));
+        self.end_orphaned_rules();
+        for key in self.keys.values_mut() {
+            key.is_disabled |= key.deletion.take().is_some();
+            key.has_former_schedule |= key.rotation.is_some();
+            (key.export, key.rotation, key.has_refreshes, key.frozen_at) = Default::default();
+            (key.is_overruled, key.may_skip_numbers) = (true, true);
+            if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {
+                *date = self.now + WEEK;
+            }
+        }
+        self.follow(|version| Some(version.terms()));
+        self.release_leavers();
+    }
+
+    /// Leaves versions out of a planned recovery.
+    pub(crate) fn void(&mut self, is_void: impl Fn(Name, &Version) -> bool) {
+        self.keys.retain(|name, key| !is_void(*name, key.newest()));
+        for (name, key) in &mut self.keys {
+            if is_void(*name, &key.versions[0]) {
+                key.versions[0].deletion = Some(self.now);
+            }
+        }
+        self.end_orphaned_rules();
+    }
+
+    /// What was decided about a key ends with it.
+    fn end_orphaned_rules(&mut self) {
+        self.freezes.retain(
+            |target, _| !matches!(target, Target::Key(name) if !self.keys.contains_key(name)),
+        );
+        self.cooling.retain(|name| name.is_none_or(|name| self.keys.contains_key(&name)));
+    }
+
+    /// After a recovery, a removal that was not in effect counts whole. That would end the leaver's
+    /// need for approvals, so those keys stay disabled until operators enable them.
+    pub(crate) fn release_leavers(&mut self) {
+        for key in self.keys.values_mut() {
+            key.is_disabled |= self.bound != self.members && key.approvals.contains(&Scope::Group);
+        }
+        self.bound = self.members.clone();
+    }
+
+    /// Returns whether a committee that a recovery may choose breaks the owner's rule.
+    pub(crate) fn may_break_owner_rule(&self) -> bool {
+        let mut committees =
+            self.living().flat_map(|(.., v)| v.alternatives.iter().chain([&v.committee]));
+        committees.any(|committee| !self.owner_allows(*committee))
+    }
+
+    /// Returns whether only a person who asks for exactly that may create a key of this name.
+    pub(crate) fn is_lost(&self, name: Name) -> bool {
+        self.lost.contains(&name) && !self.keys.contains_key(&name)
+    }
+}
+
+/// The first other nodes take the places of members that have left the roster.
+fn among(roster: Nodes, committee: Committee) -> Committee {
+    let ranked = roster.and(committee.nodes).iter().chain(roster.minus(committee.nodes).iter());
+    Committee { nodes: ranked.take(committee.nodes.count()).collect(), ..committee }
+}

@@ -1,0 +1,145 @@
+//! Where shares are: what new versions, reshares and rosters do to them.
+
+use super::{Model, Rotation, Version};
+use crate::step::{
+    Committee,
+    Decision::{self, *},
+    Name, Node, Nodes, Stage,
+};
+
+impl Model {
+    pub(crate) fn add_version(&mut self, name: Name, committee: Committee) {
+        self.births += 1;
+        let (birth, holders, replaced) =
+            (self.births, committee.nodes.minus(self.away), Nodes::default());
+        let key = self.key_mut(name);
+        let number = key.versions.last().map_or(1, |newest| newest.number + 1);
+        key.versions.push(Version {
+            birth,
+            number,
+            committee,
+            holders,
+            absentee: committee.nodes.minus(holders).iter().next(),
+            replaced,
+            deletion: None,
+            ordered: None,
+            absences: committee.nodes.minus(holders).count(),
+            in_former_homes: Nodes::default(),
+            former: Vec::new(),
+            stragglers: Nodes::default(),
+            alternatives: Vec::new(),
+        });
+        let yearly = key.rotation.filter(|rotation| rotation.is_yearly);
+        key.rotation = yearly.map(|rotation| Rotation { is_disturbed: true, ..rotation });
+    }
+
+    /// States the absences that the order of a key's newest version has allowed.
+    pub(super) fn allow_absences(&mut self, name: Name, absences: u8) {
+        let newest = self.key_mut(name).versions.last_mut().expect("a key has a version");
+        newest.absences = absences.into();
+    }
+
+    /// Reshares versions that keep their number of allowed absences.
+    pub(super) fn follow(&mut self, target: impl Fn(&Version) -> Option<Committee>) {
+        self.reshare(|_, version| Some((target(version)?, version.absences)));
+    }
+
+    /// Gives new shares to each version for which `target` names a committee and its allowed absences.
+    pub(super) fn reshare(
+        &mut self,
+        target: impl Fn(Name, &Version) -> Option<(Committee, usize)>,
+    ) {
+        for (name, key) in &mut self.keys {
+            for version in &mut key.versions {
+                let Some((committee, absences)) = target(*name, version) else { continue };
+                let copies = self.copy.iter_mut().filter_map(|copy| copy.keys.get_mut(name));
+                for copy in
+                    copies.flat_map(|key| &mut key.versions).filter(|v| v.birth == version.birth)
+                {
+                    copy.alternatives.push(committee);
+                    copy.absences = absences;
+                }
+                version.former.push(std::mem::replace(&mut version.committee, committee));
+                version.holders = committee.nodes.minus(self.away).minus(key.frozen_at);
+                version.absences = absences.min(committee.most_absences());
+                (version.replaced, version.in_former_homes) = Default::default();
+                (version.absentee, version.ordered) = (None, None);
+            }
+        }
+    }
+
+    pub(super) fn change_roster(&mut self, decision: Decision) {
+        self.rosters += 1;
+        self.renewal.take_if(|renewal| renewal.next != Stage::Propose);
+        self.keys.values_mut().for_each(|key| key.export = None);
+        if !matches!(decision, AddNode(_) | Seal) {
+            for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+                let was_member = |node: &Node| version.former.iter().any(|c| c.nodes.has(*node));
+                version.stragglers =
+                    self.away.iter().filter(was_member).fold(version.stragglers, Nodes::with);
+            }
+        }
+        match decision {
+            AddNode(node) => {
+                (self.nodes, self.indices) = (self.nodes.with(node), self.indices.with(node))
+            }
+            RemoveNode(node) => {
+                self.nodes = self.nodes.without(node);
+                self.retire(node);
+            }
+            ReplaceNode(node) => self.retire(node),
+            ReplaceOperator(seat) => {
+                let leaver = self.operators[seat];
+                self.operators[seat] = self.operators.into_iter().fold(0, usize::max) + 1;
+                self.freezes.retain(|_, lone| lone.is_none_or(|freeze| freeze.author != leaver));
+            }
+            _ => {}
+        }
+    }
+
+    fn retire(&mut self, node: Node) {
+        self.away = self.away.without(node);
+        if let Some(mandate) = &mut self.mandate {
+            mandate.is_stranded |= mandate.committee.nodes.has(node);
+        }
+        for key in self.keys.values_mut() {
+            if let Some(rotation) = &mut key.rotation {
+                rotation.is_stranded |= rotation.committee.nodes.has(node);
+            }
+            (key.frozen_at, key.is_move_ordered) = (key.frozen_at.without(node), false);
+            for version in key.versions.iter_mut().filter(|v| v.committee.nodes.has(node)) {
+                version.holders = version.holders.without(node);
+                version.in_former_homes = version.in_former_homes.without(node);
+                (version.replaced, version.absentee) = (version.replaced.with(node), None);
+            }
+        }
+    }
+
+    /// Only a key of one version and without schedules stalls, so that nothing else moves it meanwhile.
+    pub(super) fn can_stall(&self, name: Name) -> bool {
+        let Some(key) = self.keys.get(&name) else { return false };
+        let (to, online) =
+            (key.newest().committee.raised(), Self { away: Nodes::default(), ..self.clone() });
+        matches!(key.versions[..], [Version { ordered: None, absentee: None, .. }])
+            && !(key.scheme.is_rsa() || key.has_refreshes || key.has_former_schedule)
+            && key.rotation.is_none()
+            && to.threshold < to.nodes.count()
+            && to.nodes.and(self.away).count() == 1
+            && online.can_decide(Move(name, to))
+    }
+
+    pub(super) fn stall(&mut self, name: Name) {
+        let version = &mut self.key_mut(name).versions[0];
+        (version.ordered, version.absences) = (Some(version.committee.raised()), 0);
+    }
+
+    /// Returns whether a roster's signers may be unable to tell a key that was never created from one
+    /// that only the offline nodes hold.
+    pub(crate) fn may_hide_key(&self) -> bool {
+        !self.unborn.is_empty() && self.away.count() >= if self.is_earlier_release { 1 } else { 2 }
+    }
+
+    pub(crate) fn has_stalled_key(&self) -> bool {
+        self.living().any(|(.., version)| version.ordered.is_some())
+    }
+}

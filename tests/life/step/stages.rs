@@ -1,0 +1,69 @@
+//! The stages of the procedures that take days, and what administrators do beside them.
+
+use super::{Name, Node, Nodes};
+
+/// A stage of a renewal, or of the guided replacement of a dead node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// The administrator makes the node's next identity.
+    Prepare(Node),
+    Propose,
+    /// An operator invites a machine in place of an offline node, and proposes its roster.
+    Invite(Node),
+    /// The second signature. Without a cooling-off, the command goes on as `Continue` does.
+    Approve,
+    /// The proposer takes the roster back.
+    Reject,
+    /// `order resume` submits the roster, and moves no key.
+    Resume,
+    /// The signers run `cluster renew`, which submits a due roster and moves the keys.
+    Continue,
+}
+
+/// A stage of a recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// The nodes stop, their administrators write offers, and an operator plans.
+    Plan(Source),
+    Sign,
+    /// Disks or custodians deal, and the new nodes start.
+    Deal,
+    Run,
+    FirstConfirm,
+    LastConfirm,
+}
+
+/// Where a recovery finds shares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Disks(Nodes),
+    /// The last copy of the backup, whatever its roster.
+    Backup,
+    /// The running nodes' disks, and all disks from before a rescue that lost keys.
+    LateDisks(Choice),
+}
+
+/// The key that operators keep if a lost one's name was used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Choice {
+    Older,
+    Newer,
+}
+
+/// The process that is killed during a stage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Victim {
+    Command,
+    Coordinator,
+    Node(Node),
+}
+
+/// What a node's administrator does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Duty {
+    /// Is appointed, and signs a canary for thirty days.
+    SignCanary,
+    WithdrawCanary,
+    Freeze(Name),
+    Thaw(Name),
+}
