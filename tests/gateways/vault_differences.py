@@ -59,6 +59,8 @@ class Exchange:
     def listed_rows(self) -> list[str]:
         """Returns the manual's rows that explain the difference, or none if any part is unexplained."""
         results = [answer.data.get("batch_results") for answer in (self.ours, self.theirs)]
+        if LISTED[NO_CIPHER](self):
+            return [NO_CIPHER]
         if not all(results):
             return [row for row, explains in LISTED.items() if explains(self)][:1]
         items = [self.item(*parts) for parts in zip(self.request.items, *results, strict=True)]
@@ -109,8 +111,16 @@ OWN_FIELDS = [
     "`soft_deleted`, `convergent_encryption_version`, and `valid` beside a MAC or its error",
     "`supports_derivation` of a signing key",
 ]
+# This row is about the status of a batch whose items agree.
+NO_CIPHER = "a batch with `associated_data` for a key that does not encrypt"
 # The first cell of each other row, with the differences that it explains.
 LISTED: dict[str, Callable[[Exchange], bool]] = {
+    NO_CIPHER: lambda e: (
+        e.statuses == (400, 200)
+        and fails_wholly(e.ours)
+        and fails_wholly(e.theirs)
+        and all("non-AEAD" in row["error"] for row in e.theirs.data["batch_results"])
+    ),
     "a number in version 2": lambda e: (
         e.at("kv/data/")
         and e.statuses == (200, 200)
