@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod backup_contents;
 mod decisions;
 mod hybrid;
 mod late;

@@ -50,6 +50,19 @@ impl Format for Lasting {
 /// Former operators can sign at any time, so only today's quorum ends a restriction.
 #[must_use]
 pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<VerifiedPosting>> {
+    in_force_by(cluster, frames, now, |_| false)
+}
+
+/// Does [`in_force`], and also lets former operators end a restriction if nodes have provably obeyed
+/// them. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn in_force_by(
+    cluster: &Cluster,
+    frames: &[Lasting],
+    now: Millis,
+    is_proven: impl Fn(&Hash) -> bool,
+) -> Vec<Arc<VerifiedPosting>> {
     let (mut sheet, mut passed) = (Sheet::default(), BTreeSet::new());
     let waited: BTreeSet<Hash> =
         frames.iter().filter(|frame| frame.has_passed).map(|frame| frame.signed.hash()).collect();
@@ -57,9 +70,10 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
         let Ok(posting) = VerifiedPosting::verify(cluster, &frame.signed) else { continue };
         let (hash, at) = (posting.hash(), posting.posting().issued_at);
         let is_thaw = matches!(posting.notice(), Notice::Thaw(_));
-        let counts = if is_thaw { posting.has_quorum() } else { posting.had_quorum() };
+        let may_end = posting.has_quorum() || posting.had_quorum() && is_proven(&hash);
+        let counts = if is_thaw { may_end } else { posting.had_quorum() };
         if counts && posting.notice().lasts() {
-            passed.extend((frame.has_passed && posting.has_quorum()).then_some(hash));
+            passed.extend((frame.has_passed && may_end).then_some(hash));
             let held = Held { posting: Arc::new(posting), arrived: at, confirmed: Some(at) };
             sheet.0.insert(hash, held);
         }

@@ -32,6 +32,7 @@
 //! | check, deal or give up a seed | [`custodian`], [`Backups::submit_note`] |
 
 mod arrangement;
+pub(crate) mod contents;
 pub(crate) mod copy;
 pub mod custodian;
 mod draft;

@@ -109,6 +109,10 @@ pub(crate) struct DealArgs {
     consent: Option<String>,
 }
 
+/// An earlier release takes the code of a whole offer for that of a stranger's node.
+pub(crate) const SIGNERS_RELEASE: &str =
+    "Operators need this release too: an earlier one may not recognise this offer.";
+
 pub(crate) fn run(command: Command) -> Result<ExitCode, Failure> {
     match command {
         Command::Prepare(args) => prepare(&args),
@@ -138,6 +142,7 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
     }
     println!("Wrote {}. Give it to an operator for `quorate recovery plan`.", args.out.display());
     if let Some(code) = offer.code {
+        println!("{SIGNERS_RELEASE}");
         let code = &code.to_string()[..16];
         println!("code {code}: tell it to every operator yourself, not through the one who plans");
     }

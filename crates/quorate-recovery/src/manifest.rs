@@ -8,10 +8,11 @@ use std::collections::BTreeSet;
 /// The start of a frame's hash. One frame has room for three million of them.
 type FrameId = [u8; 20];
 
-/// The frames of an offer, a plan or a confirmation.
+/// The frames of an offer, a backup's state, a plan or a confirmation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// The code of an offer's berth, the hash of a confirmation's recovery, or zeros.
+    /// The code of an offer's berth, a backup's fingerprint, the hash of a confirmation's recovery, or
+    /// zeros.
     pub subject: Hash,
     frames: BTreeSet<FrameId>,
 }

@@ -298,8 +298,7 @@ impl Plan {
         basis: Option<Basis>,
     ) -> Result<Self, PlanError> {
         let berths = berth::new_ones(&cluster, remains);
-        let offers =
-            basis.as_ref().map_or(Ok(Vec::new()), |basis| basis.offers(remains, &berths))?;
+        let offers = basis::offers(basis.as_ref(), remains, &berths)?;
         let chosen = basis.as_ref().map(|basis| &basis.chosen[..]);
         let survey = Survey::choosing(cluster, remains, &choices.adopted, chosen);
         if survey.doubts().lacks_seal && !choices.accept_lost_seal {

@@ -23,6 +23,7 @@ fn recovery_keeps_own_nodes_with_their_owner() {
     let mut cluster = Cluster::of(4).threshold(3).operators(3).start();
     order(&cluster, "key create files --client client");
     order(&cluster, "key create moved --client client --threshold 2");
+    order(&cluster, "key create unmoved --client client --threshold 2");
     let ciphertext = cluster.encrypt("files", PLAINTEXT.as_bytes());
     (1..=4).for_each(|node| snapshot(&cluster, node));
     for home in [ALICE, BOB] {
@@ -48,6 +49,8 @@ fn recovery_keeps_own_nodes_with_their_owner() {
         &quorate(reader.cluster, "operator-3", &plan),
         "needs 2 own nodes in the roster, got 1",
     );
+    // Today's disks show that this key never came under the rule, so it needs no waiver.
+    assert_has(&reader.stop_after("recovery plan offers"), "`quorate share reshare`: unmoved");
     assert_has(&reader.stop_after("recovery confirm"), "keys need one of the owner's nodes");
     reader.finish();
 

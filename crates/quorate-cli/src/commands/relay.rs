@@ -41,6 +41,15 @@ pub(crate) struct Join {
     /// For an operator in a recovery: sign although the plan loses keys
     #[arg(long)]
     pub(crate) accept_lost_keys: bool,
+    /// For an operator in a recovery: sign although no source has the newest seal
+    #[arg(long)]
+    pub(crate) accept_lost_seal: bool,
+    /// For an operator in a recovery: give up this earlier one, which never reached its quorum
+    #[arg(long, value_name = "HASH")]
+    pub(crate) abandon: Option<String>,
+    /// For an operator in a recovery: sign only if the plan has all of the backup with this code (repeat)
+    #[arg(long, value_name = "CODE")]
+    pub(crate) backup_code: Vec<String>,
     /// Do not ask for confirmation; codes are still asked for
     #[arg(long)]
     pub(crate) yes: bool,

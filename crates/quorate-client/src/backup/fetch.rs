@@ -2,13 +2,14 @@
 
 use super::{
     Arrangement, BackupError, BackupState, BackupStatus, Backups, Copied, Expected, Folder,
-    ShortVersion,
+    ShortVersion, contents,
     copy::Copier,
     folder::{ROSTER, stored_chain},
 };
 use crate::network::api::ListedKey;
+use quorate_crypto::IdentityKey;
 use quorate_host::durable;
-use quorate_recovery::VersionId;
+use quorate_recovery::{Authored, Remains, VersionId};
 use quorate_types::{Cluster, KeyName, KeyVersion, Millis, RosterChain};
 use std::path::Path;
 
@@ -41,8 +42,9 @@ pub struct Fetched {
 
 impl Backups<'_> {
     /// Asks for a pass, copies from every coordinator what `dir` lacks or has damaged, and verifies
-    /// `dir`. It deletes nothing and replaces no intact file, so it can be repeated after any
-    /// interruption. It blocks its thread while it reads and writes files.
+    /// `dir`. It then signs a manifest of the state. It deletes nothing and replaces no intact file of
+    /// a coordinator, so it can be repeated after any interruption. It blocks its thread while it
+    /// reads and writes files.
     ///
     /// # Errors
     /// Fails if `dir` cannot be written, is of another cluster, or has no backup afterwards, and if
@@ -68,14 +70,17 @@ impl Backups<'_> {
         }
         let coordinators = self.operator.links().coordinators.clone();
         let files = |done, total| progress(FetchProgress::Files(done, total));
-        let copied = copier.run(&coordinators, files).await?;
+        let mut copied = copier.run(&coordinators, files).await?;
         if !is_roster_current && dir.is_dir() {
             let text = RosterChain(cluster.chain().to_vec()).to_text();
             durable::replace(&dir.join(ROSTER), text.as_bytes(), 0o600)
                 .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
         }
         progress(FetchProgress::Verifying);
-        let folder = Folder::open(dir, Expected::Cluster(&cluster))?;
+        let mut folder = Folder::open(dir, Expected::Cluster(&cluster))?;
+        if let Err(error) = folder.sign_contents(dir, self.operator.identity()) {
+            copied.warnings.push(format!("the manifest is not written: {error}"));
+        }
         let state = arrangement.as_ref().ok().map(Arrangement::state);
         let missing = arrangement.and_then(|known| folder.compare(&known, &keys?, self.now()));
         Ok(Fetched { copied, folder, state, missing })
@@ -94,6 +99,20 @@ fn has_roster(dir: &Path, cluster: &Cluster) -> Result<bool, BackupError> {
 }
 
 impl Folder {
+    /// Replaces the signed manifest, unless that would hide a loss. A crash leaves the earlier one, all of
+    /// whose frames the folder still has.
+    fn sign_contents(&mut self, dir: &Path, operator: &IdentityKey) -> Result<(), BackupError> {
+        let Some(list) = self.contents.clone().filter(|_| !self.is_incomplete) else {
+            return Ok(());
+        };
+        let (path, mut volume) = (dir.join(contents::FILE), Remains::default());
+        volume.add(&Authored::sign(list, operator));
+        durable::replace(&path, &volume.to_volume(), 0o600)
+            .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
+        self.damaged.retain(|file| file.path != path);
+        Ok(())
+    }
+
     /// Returns the listed versions that the newest order covers, and that this folder lacks.
     fn compare(
         &self,

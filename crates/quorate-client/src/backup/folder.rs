@@ -1,12 +1,13 @@
 //! A folder with the files of a backup, read and verified without a network.
 
-use super::BackupError;
+use super::{BackupError, contents};
 use crate::disk::{
     file,
     volumes::{DamagedFile, read_volumes},
 };
 use quorate_crypto::PublicKey;
-use quorate_recovery::{Parcel, Remains, Survey, VersionId, names};
+use quorate_host::tree;
+use quorate_recovery::{Manifest, Parcel, Remains, Survey, VersionId, names};
 use quorate_types::{Cluster, Fingerprint, Hash, RosterChain, armor};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,6 +36,9 @@ pub struct Folder {
     pub(super) damaged: Vec<DamagedFile>,
     /// For each generation, the versions that were dealt and whose records are not in the folder.
     pub(super) unrecorded: BTreeSet<(Hash, VersionId)>,
+    pub(super) contents: Option<Manifest>,
+    /// Whether the state has lost something since it was fetched.
+    pub(super) is_incomplete: bool,
 }
 
 impl Folder {
@@ -61,7 +65,28 @@ impl Folder {
                           again, and --roster also takes the folder)";
             damaged.push(DamagedFile { path: dir.join(ROSTER), reason: reason.into() });
         }
-        Ok(Self { unrecorded: unrecorded(&survey, &remains), survey, damaged })
+        let missed_by = contents::missed_by(survey.cluster(), &remains);
+        damaged.extend(missed_by.iter().map(|operator| DamagedFile {
+            path: dir.join(contents::FILE),
+            reason: format!(
+                "the folder state lacks a part of what {operator} has fetched (add the files of \
+                 another copy, or remove this file to go on without that part)"
+            ),
+        }));
+        Ok(Self {
+            unrecorded: unrecorded(&survey, &remains),
+            contents: contents::list(survey.cluster(), &tree::files(dir).0),
+            is_incomplete: missed_by.is_some(),
+            survey,
+            damaged,
+        })
+    }
+
+    /// Returns the code of the rosters, orders and restrictions in the folder, which a recovery's plan
+    /// shows again; `None` if no file has the name of a backup's state.
+    #[must_use]
+    pub fn code(&self) -> Option<String> {
+        self.contents.as_ref().map(contents::code)
     }
 
     /// Returns everything that the files prove.

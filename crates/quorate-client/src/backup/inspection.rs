@@ -125,6 +125,9 @@ impl Folder {
         if path.ends_with(super::folder::ROSTER) {
             return false;
         }
+        if path.ends_with(super::contents::FILE) {
+            return self.is_incomplete;
+        }
         // Nothing shows which orders a file of the state had, so only its twin can vouch for it.
         if let Some(twin) = twin(path) {
             return !twin.is_file() || self.damaged.iter().any(|file| file.path == twin);

@@ -1,7 +1,7 @@
 //! Reads the files of backups and recoveries.
 
 use quorate_host::tree;
-use quorate_recovery::{Remains, volume::Damage};
+use quorate_recovery::{Remains, names, volume::Damage};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -13,6 +13,7 @@ const MAX_VOLUME: u64 = 8 << 30;
 const MAX_PIPED: u64 = 256 << 20;
 /// The extension of every volume.
 pub const EXTENSION: &str = "qvol";
+const MISNAMED: &str = "its content does not match its name";
 
 /// A file that could be read only in part, or not at all.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,12 +46,21 @@ pub fn read_volumes(path: &Path, remains: &mut Remains) -> io::Result<Vec<Damage
     };
     for file in files.into_iter().filter(is_volume) {
         let reason = match read(&file) {
-            Ok(bytes) => remains.add_volume(&bytes).as_ref().map(Damage::to_string),
+            Ok(bytes) => (remains.add_volume(&bytes).as_ref().map(Damage::to_string))
+                .or_else(|| is_misnamed(&file, &bytes).then(|| MISNAMED.to_owned())),
             Err(error) => Some(error.to_string()),
         };
         damaged.extend(reason.map(|reason| DamagedFile { path: file, reason }));
     }
     Ok(damaged)
+}
+
+/// Returns whether a file of a backup has the hash of other content in its name.
+fn is_misnamed(file: &Path, bytes: &[u8]) -> bool {
+    let folder = file.parent().and_then(Path::file_name).unwrap_or_default();
+    let name = format!("{}/{}", folder.display(), file.file_name().unwrap_or_default().display());
+    let name = name.to_ascii_lowercase();
+    names::is_volume(&name) && !names::fits(&name, bytes)
 }
 
 pub(crate) fn read(file: &Path) -> io::Result<Vec<u8>> {

@@ -75,6 +75,12 @@ pub enum RecoveryError {
     /// The nodes have not signed what a confirmation rests on.
     #[error("{0}")]
     Unproven(String),
+    /// The sources lack frames that this operator's fetch has listed in a backup.
+    #[error("the backup has lost a part of what {0} has fetched, such as a freeze or a revocation")]
+    IncompleteBackup(PartyName),
+    /// The signer has given this code, and the plan has no whole backup with it.
+    #[error("the plan has no whole backup with the code {0:?}")]
+    OtherBackup(String),
 }
 
 impl RecoveryError {

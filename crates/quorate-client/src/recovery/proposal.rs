@@ -2,19 +2,22 @@
 
 use super::{Folder, Outlook, PartlySigned, RecoveryError, Sources, partly_signed, pledge::Pledge};
 use crate::{
+    backup::contents,
     disk::{home::Home, owner_rule, withdrawals::is_withdrawal},
     ssh_agent::SshAgent,
     timing::now,
 };
-use quorate_board::owner;
+use quorate_board::{Notice, Posting, lasting::Lasting, owner};
 use quorate_crypto::IdentityKey;
 use quorate_recovery::{
-    Berth, Choices, Manifest, Plan, PlanError, Remains, VersionId, identifier, volume::Volume,
+    Berth, Choices, Manifest, Origin, Plan, PlanError, Remains, VersionId, identifier,
+    volume::Volume,
 };
 use quorate_types::{
-    Action, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder, owner::OwnerError,
+    Action, Format, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder, invitation::is_code,
+    owner::OwnerError,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The fewest digits of a node's code that a signer enters: as many as `prepare` prints, since a
 /// plan's author has days to search for a berth with the same ones.
@@ -26,8 +29,17 @@ pub struct Proposal {
     plan: Plan,
     /// The plan's file, if it has yet to be written.
     unwritten: Option<Remains>,
-    /// The versions whose committees break the owner's rule.
-    outside_rule: Vec<(VersionId, OwnerError)>,
+    outside_rule: Vec<Outside>,
+    backups: BTreeMap<String, Option<PartyName>>,
+}
+
+/// A version whose new committee breaks the owner's rule.
+#[derive(Debug)]
+struct Outside {
+    version: VersionId,
+    error: OwnerError,
+    /// Whether it was as far outside before, so that the recovery takes nothing from the owner.
+    is_as_before: bool,
 }
 
 /// What a signer accepts.
@@ -44,6 +56,8 @@ pub struct SignOptions {
     /// At least 12 digits of the hash of a recovery that this operator has signed as the same roster
     /// version, and that has never had its quorum.
     pub abandon: Option<String>,
+    /// The [codes of backups](crate::backup::Folder::code) that the plan must have in full.
+    pub backup_codes: Vec<String>,
 }
 
 /// The operators who have signed a plan.
@@ -74,7 +88,7 @@ impl Proposal {
     /// Plans a recovery. Nothing is written before [`Self::sign`].
     ///
     /// # Errors
-    /// [`RecoveryError::Plan`].
+    /// [`RecoveryError::Plan`], [`RecoveryError::IncompleteBackup`].
     pub fn new(sources: Sources, choices: Choices) -> Result<Self, RecoveryError> {
         Self::rehearsal(sources, choices)?.keeping_owner_rule()
     }
@@ -83,13 +97,17 @@ impl Proposal {
     /// interface.
     ///
     /// # Errors
-    /// [`RecoveryError::Plan`].
+    /// As [`Self::new`].
     #[doc(hidden)]
     pub fn rehearsal(sources: Sources, choices: Choices) -> Result<Self, RecoveryError> {
-        let mut file = sources.remains;
+        let (cluster, mut file) = (sources.cluster(), sources.remains);
+        if let Some(operator) = contents::missed_by(&cluster, &file) {
+            return Err(RecoveryError::IncompleteBackup(operator));
+        }
         let plan = Plan::write(&sources.known, &mut file, choices)?;
         let outside_rule = check_owner_rule(&plan, &file)?;
-        Ok(Self { plan, unwritten: Some(file), outside_rule })
+        let backups = contents::whole(&cluster, &file);
+        Ok(Self { plan, unwritten: Some(file), outside_rule, backups })
     }
 
     /// Reads another operator's plan, and computes it again from its sources.
@@ -100,16 +118,24 @@ impl Proposal {
         let file = folder.plan_file()?;
         let plan = Plan::read(home.cluster(), &file)?;
         let mut file = plan.sources(file)?;
+        let backups = contents::whole(plan.survey().cluster(), &file);
         // The author may have chosen sources from before the rule.
         owner_rule::lasting(home).iter().for_each(|rule| file.add(rule));
         let outside_rule = check_owner_rule(&plan, &file)?;
-        Self { plan, unwritten: None, outside_rule }.keeping_owner_rule()
+        Self { plan, unwritten: None, outside_rule, backups }.keeping_owner_rule()
     }
 
     /// Returns the versions whose new committees break the owner's rule.
     #[must_use]
     pub fn outside_owner_rule(&self) -> Vec<VersionId> {
-        self.outside_rule.iter().map(|(version, _)| version.clone()).collect()
+        self.outside_rule.iter().map(|outside| outside.version.clone()).collect()
+    }
+
+    /// Returns the codes of the backups that the plan has in full, each with the operator whose fetch
+    /// has signed for exactly that content.
+    #[must_use]
+    pub fn backups(&self) -> &BTreeMap<String, Option<PartyName>> {
+        &self.backups
     }
 
     /// Returns whether a code is that of a whole offer or a new node in the plan.
@@ -172,7 +198,7 @@ impl Proposal {
     ///
     /// # Errors
     /// [`RecoveryError::LosesKeys`], [`RecoveryError::Pledged`], [`RecoveryError::Untimely`],
-    /// [`RecoveryError::LosesSeal`], [`RecoveryError::Unconfirmed`].
+    /// [`RecoveryError::LosesSeal`], [`RecoveryError::Unconfirmed`], [`RecoveryError::OtherBackup`].
     pub fn check(&self, home: &Home, options: &SignOptions) -> Result<(), RecoveryError> {
         let fresh = self.plan.decree().check_fresh(now());
         fresh.map_err(|error| RecoveryError::Untimely(error.to_string()))?;
@@ -181,6 +207,10 @@ impl Proposal {
             return Err(RecoveryError::LosesSeal);
         }
         self.check_codes(&options.node_codes)?;
+        let is_lacking = |typed: &&String| !self.backups.keys().any(|code| is_code(typed, code));
+        if let Some(code) = options.backup_codes.iter().find(is_lacking) {
+            return Err(RecoveryError::OtherBackup(code.clone()));
+        }
         match self.outlook().losses() {
             lost if lost > 0 && !options.accept_lost_keys => Err(RecoveryError::LosesKeys(lost)),
             _ => Ok(()),
@@ -229,11 +259,10 @@ impl Proposal {
         Ok(Signers { signed: names(true), others: names(false), lacking })
     }
 
-    /// The saved committee is no excuse: a key may have moved under the rule after the sources end.
     fn keeping_owner_rule(self) -> Result<Self, RecoveryError> {
-        let refused =
-            self.outside_rule.first().filter(|_| !self.plan.choices().danger_concentrated);
-        let Some(((key, _), error)) = refused else { return Ok(self) };
+        let refused = self.outside_rule.iter().find(|outside| !outside.is_as_before);
+        let refused = refused.filter(|_| !self.plan.choices().danger_concentrated);
+        let Some(Outside { version: (key, _), error, .. }) = refused else { return Ok(self) };
         let remedy =
             "add newer sources, leave no node out, or accept that with --danger-concentrated";
         Err(PlanError::Rule(format!("key {key}: {error}; {remedy}")).into())
@@ -261,16 +290,38 @@ fn names(heard: &str, code: &Hash) -> bool {
 }
 
 /// Refuses a roster that breaks the owner's rule in its sources, and returns the committees that do.
-fn check_owner_rule(
-    plan: &Plan,
-    file: &Remains,
-) -> Result<Vec<(VersionId, OwnerError)>, PlanError> {
+fn check_owner_rule(plan: &Plan, file: &Remains) -> Result<Vec<Outside>, PlanError> {
     let survey = plan.survey();
     let own = owner::check_recovery(survey.cluster(), plan.roster(), file.all());
-    let own = own.map_err(|error| PlanError::Rule(error.to_string()))?;
+    let Some(own) = own.map_err(|error| PlanError::Rule(error.to_string()))? else {
+        return Ok(Vec::new());
+    };
+    let unmoved = unmoved_under_rule(plan, file);
     let outside = plan.moves().iter().filter_map(|order| {
         let Action::Reshare(to) = &order.action else { return None };
-        Some(((to.name.clone(), to.version), own.as_ref()?.check(&to.committee).err()?))
+        let (version, error) = ((to.name.clone(), to.version), own.check(&to.committee).err()?);
+        let before = survey.versions().get(&version)?.committee();
+        // An earlier release's plan is judged as that release did.
+        let is_known = unmoved.contains(&version) || !plan.covers_sources();
+        let is_as_before = is_known && own.check_move(before, &to.committee).is_ok();
+        Some(Outside { version, error, is_as_before })
     });
     Ok(outside.collect())
+}
+
+/// Returns the versions whose committees the disks show as they were under the owner's rule. A backup or
+/// an older disk is no such evidence, since a key may have moved after it ends.
+fn unmoved_under_rule(plan: &Plan, file: &Remains) -> BTreeSet<VersionId> {
+    let postings = file.all::<Lasting>().filter_map(|f| Posting::from_bytes(&f.signed.0.body).ok());
+    let rules = postings.filter(|posting| matches!(posting.notice, Notice::OwnerRule(_)));
+    let ruled_at = rules.map(|posting| posting.issued_at).max().unwrap_or_default();
+    if plan.survey().disks().iter().all(|disk| disk.logged_at < ruled_at) {
+        return BTreeSet::new();
+    }
+    let saved = Outlook::new(plan.survey(), plan.fates(), plan.choices()).saved.into_iter();
+    let mut unmoved: BTreeSet<_> = saved.filter(|s| !s.needs_custodians()).map(|s| s.id).collect();
+    for later in plan.deviations().iter().filter(|d| d.origin == Origin::Signed) {
+        unmoved.remove(&later.version);
+    }
+    unmoved
 }

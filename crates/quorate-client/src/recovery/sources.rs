@@ -5,12 +5,15 @@ use super::{
     folder::{PLAN, ROSTER},
     partly_signed,
 };
-use crate::disk::{
-    file,
-    home::Home,
-    owner_rule,
-    pins::remains::{PIN_TITLE, add_pin},
-    volumes::{DamagedFile, EXTENSION, read_volumes},
+use crate::{
+    backup::contents,
+    disk::{
+        file,
+        home::Home,
+        owner_rule,
+        pins::remains::{PIN_TITLE, add_pin},
+        volumes::{DamagedFile, EXTENSION, read_volumes},
+    },
 };
 use quorate_host::tree;
 use quorate_recovery::{
@@ -95,6 +98,7 @@ impl Sources {
                 }
             }
         }
+        contents::list(&self.known, &files).iter().for_each(|list| self.remains.add(list));
         // An empty mount point or a mistyped name must not pass for a source.
         if !is_used && !path.ends_with("pins") {
             self.note_damage(path.to_owned(), "it has nothing that a recovery uses");

@@ -7,6 +7,7 @@ use crate::{
     local::Local,
     records::{self, Read, RecordError, tag, values, version_key},
 };
+use quorate_board::{Notice, Section};
 use quorate_rpc::{Fault, v1::AskNodesResponse};
 use quorate_store::{Store, Tree};
 use quorate_types::{
@@ -76,7 +77,9 @@ fn acknowledgement(
     // The committees are read last, so that none is missing to which the node dealt before it held
     // the orders.
     let holds = orders.iter().map(|order| match acknowledged(&*local.store, order)? {
-        Holds::No if has_waited(local, &cluster, order) => Ok(Holds::Whole),
+        Holds::No if has_waited(local, &cluster, order) || is_thaw(local, order) => {
+            Ok(Holds::Whole)
+        }
         holds => Ok(holds),
     });
     let holds = holds.collect::<Read<_>>()?;
@@ -93,6 +96,14 @@ fn acknowledgement(
 fn has_waited(local: &Local, cluster: &Cluster, hash: &Hash) -> bool {
     let is_named = |version| cluster.roster_at(version).is_some_and(|(_, own)| own == *hash);
     cooling::has_passed(local, hash) || (2..=cluster.roster().version).any(is_named)
+}
+
+/// Returns whether a hash names a confirmed thaw. A backup needs that proof once a signer has left.
+fn is_thaw(local: &Local, hash: &Hash) -> bool {
+    local.sheet(Section::Freezes).is_ok_and(|sheet| {
+        let held = sheet.0.get(hash).filter(|held| held.confirmed.is_some());
+        held.is_some_and(|held| matches!(held.posting.notice(), Notice::Thaw(_)))
+    })
 }
 
 pub(crate) fn acknowledged(store: &dyn Store, order: &Hash) -> Read<Holds> {

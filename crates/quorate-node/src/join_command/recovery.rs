@@ -4,7 +4,7 @@
 use super::{JoinArgs, KEK_FILE, failed};
 use crate::{
     Failure,
-    recovery_commands::{failure, print_stakes, warn},
+    recovery_commands::{SIGNERS_RELEASE, failure, print_stakes, warn},
 };
 use quorate_host::{ask, durable};
 use quorate_node::{
@@ -76,6 +76,7 @@ async fn deal(
     // The first card stays, and a second run may offer more disks.
     room.send(topic::CARD, offer.node.map(|node| *node.identity.as_bytes()).unwrap_or_default());
     room.send(topic::OFFER, quorate_host::bounded::read(&out, MAX_ROOM as u64).map_err(failed)?);
+    println!("{SIGNERS_RELEASE}");
     println!(
         "code {}: read it to every operator who signs",
         code(&offer.code.unwrap_or_default().0)

@@ -113,7 +113,8 @@ fn add_orders(store: &dyn Store, cluster: &Cluster, remains: &mut Remains) -> Ve
     held
 }
 
-/// Adds the postings that restrict, last or wait, and returns those that have passed their cooling-off.
+/// Adds the postings that restrict, last or wait, and returns the thaws and what has passed its
+/// cooling-off.
 pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Hash, Holds)> {
     let marks = Counts::load(store, Duration::ZERO).map(|counts| counts.marks).unwrap_or_default();
     let mut passed = Vec::new();
@@ -121,7 +122,8 @@ pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Has
         let Ok(Posting { notice, .. }) = Posting::from_bytes(&signed.0.body) else { continue };
         if notice.lasts() && confirmed.is_some() {
             let has_passed = marks.get(&signed.hash()) == Some(&Mark::Passed);
-            passed.extend(has_passed.then(|| (signed.hash(), Holds::Whole)));
+            let has_acted = has_passed || matches!(notice, Notice::Thaw(_));
+            passed.extend(has_acted.then(|| (signed.hash(), Holds::Whole)));
             remains.add(&Lasting { signed, has_passed });
         } else if lasting::acts_alone(&notice) || matches!(notice, Notice::Announcement(_)) {
             remains.add(&signed);

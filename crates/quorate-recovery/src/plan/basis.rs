@@ -25,28 +25,29 @@ impl Basis {
     pub(super) fn seal_entry(&self) -> Hash {
         mark(PLAN_BASIS, &self.to_bytes())
     }
+}
 
-    /// Returns the manifests of the new nodes' offers, and of those without a new node.
-    pub(super) fn offers(
-        &self,
-        remains: &Remains,
-        berths: &[Berth],
-    ) -> Result<Vec<Manifest>, PlanError> {
-        let mut offers = Vec::new();
-        for offer in remains.all::<Manifest>() {
-            let source = match berths.iter().find(|berth| berth.code() == offer.subject) {
-                Some(berth) => berth.entry.name.to_string(),
-                None if offer.subject == Hash::default() => "a further disk".to_owned(),
-                // It has served an earlier recovery.
-                None => continue,
-            };
-            if !self.frames.includes(&offer) {
-                return Err(PlanError::Incomplete(source));
-            }
-            offers.push(offer);
+/// Returns the manifests of the new nodes' offers, and of those without a new node. An earlier release
+/// copies them into its plan like any other frame.
+pub(super) fn offers(
+    basis: Option<&Basis>,
+    remains: &Remains,
+    berths: &[Berth],
+) -> Result<Vec<Manifest>, PlanError> {
+    let mut offers = Vec::new();
+    for offer in remains.all::<Manifest>() {
+        let source = match berths.iter().find(|berth| berth.code() == offer.subject) {
+            Some(berth) => berth.entry.name.to_string(),
+            None if offer.subject == Hash::default() => "a further disk".to_owned(),
+            // It has served an earlier recovery, or is a backup's.
+            None => continue,
+        };
+        if !basis.map_or_else(|| offer.select(remains).is_some(), |b| b.frames.includes(&offer)) {
+            return Err(PlanError::Incomplete(source));
         }
-        Ok(offers)
+        offers.push(offer);
     }
+    Ok(offers)
 }
 
 impl Plan {

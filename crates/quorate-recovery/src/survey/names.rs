@@ -39,7 +39,8 @@ impl Survey {
             || tenure.is_some_and(|(_, is_own)| !is_own)
     }
 
-    /// Returns the seal entries that reserve the names of lost keys, also those of earlier recoveries.
+    /// Returns the seal entries that reserve the names and aliases of lost keys, also those of earlier
+    /// recoveries. Applications use both alike, and a new key would keep either from a returning one.
     pub(crate) fn lost_names(
         &self,
         fates: &BTreeMap<VersionId, Fate>,
@@ -49,9 +50,15 @@ impl Survey {
         let known: BTreeSet<&KeyName> = ordered.chain(&self.doubts.unbelieved_keys).collect();
         let is_living = |key: &&KeyName| self.claimed_state(key).deletion.is_none_or(|at| at > now);
         let mut entries = self.reserved.clone();
-        entries.extend(known.into_iter().filter(is_living).map(lost_name));
-        for ((key, _), _) in fates.iter().filter(|(_, fate)| **fate == Fate::Saved) {
-            entries.remove(&lost_name(key));
+        let saved = fates.iter().filter(|(_, fate)| **fate == Fate::Saved);
+        let saved: BTreeSet<&KeyName> = saved.map(|((key, _), _)| key).collect();
+        for key in known.difference(&saved).copied().filter(is_living) {
+            entries.extend(self.claimed_state(key).aliases.iter().chain([key]).map(lost_name));
+        }
+        for key in saved {
+            for name in self.state(key).aliases.iter().chain([key]) {
+                entries.remove(&lost_name(name));
+            }
         }
         entries
     }

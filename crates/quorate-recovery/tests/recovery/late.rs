@@ -62,6 +62,27 @@ fn a_lost_name_stays_reserved_until_saved() {
 }
 
 #[test]
+fn a_lost_key_reserves_its_aliases() {
+    let mut world = World::new();
+    world.create_held("other");
+    let lost = world.create("payroll");
+    for (key, alias) in [("payroll", "wages"), ("other", "misc")] {
+        let aliases = vec![name(alias)];
+        let state = SetKeyState { revision: 1, aliases, ..SetKeyState::initial(name(key)) };
+        let order = world.order(Hash::default(), Action::SetKeyState(state)).hash();
+        world.acknowledge(ALL, order, Holds::Whole);
+    }
+    let reserved = |world: &World, choices| {
+        let plan = world.plan(choices).unwrap().0;
+        ["payroll", "wages", "other", "misc"].map(|n| plan.seal().contains(&lost_name(&name(n))))
+    };
+    assert_eq!(reserved(&world, choices()), [true, true, false, false]);
+    carry_out(&mut world, choices());
+    world.list(&[1, 2, 3], &[&lost]);
+    assert_eq!(reserved(&world, adopting(&[])), [false; 4]);
+}
+
+#[test]
 fn operators_choose_between_two_keys_of_one_name() {
     let (mut world, [first, second]) = bereft();
     let newer = world.create("payroll");

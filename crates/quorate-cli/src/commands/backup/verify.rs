@@ -113,6 +113,10 @@ impl Render for Verified {
         lines.extend(self.inspection.damaged.iter().map(damaged));
         lines.extend(self.faulty().iter().map(|node| format!("{node} has dealt wrong values")));
         lines.extend(self.doubts().iter().map(|doubt| format!("warning: {doubt}")));
+        let code = self.folder.code();
+        lines.extend(
+            code.map(|code| format!("code {code}: `recovery plan` shows it for this copy")),
+        );
         lines.push("gateways' stores are not in it: quorate-gateway store copy saves them".into());
         if self.inspection.is_whole() {
             lines.push("verified; only a custodian can check the values for its own seed".into());
@@ -131,6 +135,7 @@ impl Render for Verified {
             "fingerprint": cluster.fingerprint().to_string(),
             "roster_version": cluster.roster().version,
             "state_at": self.newest_order().0,
+            "code": self.folder.code(),
             "whole": self.inspection.is_whole(),
             "generations": generations.collect::<Vec<_>>(),
             "damaged": damaged.collect::<Vec<_>>(),

@@ -39,6 +39,16 @@ impl From<RecoveryError> for Failure {
                  prepare` has printed, and give them with --node-codes. If a code still differs, the \
                  plan names a node that is not theirs, or lacks a part of their offer",
             ),
+            RecoveryError::IncompleteBackup(_) => (
+                code::VERIFICATION,
+                "Nothing is signed. Add another copy to the sources. If there is none, remove \
+                 fetched.qvol from the backup, and review the access and the restrictions with care",
+            ),
+            RecoveryError::OtherBackup(_) => (
+                code::VERIFICATION,
+                "Nothing is signed. The plan's copy is of another time, or has lost a part: plan with \
+                 the copy that has this code",
+            ),
             RecoveryError::Plan(PlanError::LostSeal(_)) => (code::USAGE, LOST_SEAL),
             RecoveryError::Untimely(_) => (code::FAILED, EXPIRED),
             RecoveryError::AwaitsDealers => (

@@ -350,7 +350,7 @@ pub(crate) async fn sign(
             let heard = relay::confirm(&Guest::Node(Site::from(&berth.entry)), &spoken)?;
             codes.push(own[heard].to_string());
         }
-        let signing = RecoverySign::new(&dir, codes, args.accept_lost_keys, args.yes);
+        let signing = RecoverySign::new(&dir, codes, args);
         // As in `write_plan`, only the confirmation decides the exit code.
         shown(strict::watch(|| async { sign::run(cx, &signing) }).await.0?.report())?;
     }

@@ -5,6 +5,7 @@ use super::outlook::{
     versions_json, word,
 };
 use crate::{
+    commands::relay::Join,
     context::{self, Context},
     error::{Failure, code},
     io::{
@@ -21,7 +22,7 @@ use quorate_client::{
 };
 use quorate_crypto::IdentityKey;
 use quorate_recovery::{Deviation, Origin, VersionId};
-use quorate_types::{Committee, Hash, NodeEntry, Roster, Terms};
+use quorate_types::{Committee, Hash, NodeEntry, PartyName, Roster, Terms};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,21 +55,21 @@ pub(super) struct Consent {
     /// Give up this earlier recovery, which you signed and which never reached its quorum
     #[arg(long, value_name = "HASH")]
     abandon: Option<String>,
+    /// Sign only if the plan has all of the backup for which `backup fetch` or `verify` printed this code (repeat)
+    #[arg(long, value_name = "CODE")]
+    backup_code: Vec<String>,
 }
 
 impl RecoverySign {
-    pub(super) fn new(
-        dir: &std::path::Path,
-        node_codes: Vec<String>,
-        accept_lost_keys: bool,
-        yes: bool,
-    ) -> Self {
-        Self {
-            dir: dir.into(),
-            node_codes,
-            consent: Consent { accept_lost_keys, ..Consent::default() },
-            yes,
-        }
+    /// Signs for an invited operator, who can consent to all that a signer of files can.
+    pub(super) fn new(dir: &std::path::Path, node_codes: Vec<String>, join: &Join) -> Self {
+        let consent = Consent {
+            accept_lost_keys: join.accept_lost_keys,
+            accept_lost_seal: join.accept_lost_seal,
+            abandon: join.abandon.clone(),
+            backup_code: join.backup_code.clone(),
+        };
+        Self { dir: dir.into(), node_codes, consent, yes: join.yes }
     }
 }
 
@@ -78,6 +79,7 @@ impl Consent {
         options.accept_lost_keys = self.accept_lost_keys;
         options.accept_lost_seal = self.accept_lost_seal;
         options.abandon.clone_from(&self.abandon);
+        options.backup_codes.clone_from(&self.backup_code);
         options
     }
 
@@ -87,7 +89,8 @@ impl Consent {
         let seal = self.accept_lost_seal.then(|| "--accept-lost-seal".to_owned());
         let abandon =
             self.abandon.as_ref().map(|hash| format!("--abandon {}", word(hash.as_ref())));
-        [keys, seal, abandon].into_iter().flatten()
+        let codes = self.backup_code.iter().map(|c| format!("--backup-code {}", word(c.as_ref())));
+        [keys, seal, abandon].into_iter().flatten().chain(codes)
     }
 }
 
@@ -122,6 +125,7 @@ pub(super) struct SignReport {
     committees: BTreeMap<(u16, usize), usize>,
     deviations: Vec<Deviation>,
     outside_rule: Vec<VersionId>,
+    backups: BTreeMap<String, Option<PartyName>>,
     omissions: Omissions,
     /// Whether the review is on the terminal already.
     is_shown: bool,
@@ -139,6 +143,7 @@ impl SignReport {
             committees: committees(proposal),
             deviations: proposal.plan().deviations(),
             outside_rule: proposal.outside_owner_rule(),
+            backups: proposal.backups().clone(),
             omissions: Omissions::default(),
             is_shown: false,
             signed: None,
@@ -164,6 +169,7 @@ impl SignReport {
 
     fn review(&self) -> Vec<String> {
         let mut lines = outlook::lines(&self.outlook);
+        lines.extend(self.backup_lines());
         let choices = &self.choices;
         lines.extend(listed("ADOPTED by the author's choice", &choices.adopted));
         lines.extend(listed("REVIVED by the author's choice", &choices.revived));
@@ -193,6 +199,20 @@ impl SignReport {
         let versions = self.omissions.versions.iter().map(title);
         lines.extend(listed("this home knows key versions that the plan LACKS", versions));
         lines
+    }
+
+    fn backup_lines(&self) -> Vec<String> {
+        if self.backups.is_empty() && !self.outlook.custodians.is_empty() {
+            return vec!["WARNING: no code covers the backup, which may have lost a part".into()];
+        }
+        let line = |(code, operator): (&String, &Option<PartyName>)| match operator {
+            Some(operator) => format!("backup {code}: whole, as {operator} has fetched it"),
+            None => format!(
+                "WARNING: no operator's fetch vouches for backup {code}: compare that code with \
+                 `quorate backup verify` of a copy that you trust"
+            ),
+        };
+        self.backups.iter().map(line).collect()
     }
 
     fn parties(&self) -> String {
@@ -315,6 +335,9 @@ impl Render for SignReport {
                 "key": d.version.0.as_str(), "version": d.version.1.get(), "text": describe(d),
             })).collect::<Vec<_>>(),
             "outside_owner_rule": versions_json(&self.outside_rule),
+            "backups": self.backups.iter().map(|(code, operator)| json!({
+                "code": code, "fetched_by": operator.as_ref().map(PartyName::as_str),
+            })).collect::<Vec<_>>(),
             "adopted": strings(&self.choices.adopted),
             "revived": strings(&self.choices.revived),
             "omitted_withdrawals": strings(self.omissions.withdrawals.iter().map(|o| o.hash())),

@@ -186,7 +186,7 @@ fn in_force(
                 || is_adopted(&posting.notice)
         })
     });
-    lasting::in_force(cluster, &frames, now())
+    lasting::in_force_by(cluster, &frames, now(), |end| plan.survey().has_passed(end) == Some(true))
 }
 
 /// Returns whether enough nodes have confirmed the notice.
