@@ -28,7 +28,7 @@ use crate::{
     },
 };
 use quorate_types::{Millis, NodeIndex, Roster};
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 /// Returns the problems and single points of failure, the most severe first.
 #[must_use]
@@ -87,13 +87,18 @@ fn problems(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
     found.extend(keys::concentrated(snapshot));
     found.extend(keys::without_canaries(snapshot, keys));
     found.extend(nodes::canaries(roster, known(&health.canaries)));
-    found.extend(schedules::ends(known(&health.schedule_ends)));
-    found.extend(schedules::refused(snapshot));
+    // A disabled key is retired on purpose, and needs neither new versions nor approvers.
+    let retired = keys.iter().filter(|key| key.is_disabled).map(|key| key.name.as_str());
+    let retired: BTreeSet<&str> = retired.collect();
+    let mut ends = known(&health.schedule_ends).to_vec();
+    ends.retain(|end| !(end.is_rotation && retired.contains(end.key.as_str())));
+    found.extend(schedules::ends(&ends));
+    found.extend(schedules::refused(snapshot, &retired));
     found.extend(orders::freezes(known(&health.freezes)));
     found.extend(rules::mandates(snapshot));
     found.extend(rules::misplaced(snapshot));
     found.extend(orders::dropped(known(&health.dropped)));
-    found.extend(rules::approvals(snapshot));
+    found.extend(rules::approvals(snapshot, &retired));
     found.extend(health.cooling.iter().flat_map(orders::waiting));
     let ecdsa = keys.iter().filter(|key| key.allows_first_engine);
     found.extend(keys::first_engine(&snapshot.cluster, ecdsa.map(|key| &key.name)));

@@ -136,6 +136,9 @@ fn doctor_sees_forks_and_vetoed_plans() {
     order(cluster, "cooling-off set 48h");
     assert_exit(&apply(cluster, &text.replace("[\"a\"]", "[\"b\"]")), 8);
     assert!(finding(cluster, "ci", "restriction_pending").is_some());
+    let status = run(cluster, "ci", "--output json cluster status --check");
+    let status: Value = serde_json::from_slice(&status.stdout).unwrap();
+    assert!(subjects(&status, "warning").contains(&"cooling-off".into()), "{status}");
     let waiting = finding(cluster, "ci", "order_waiting").unwrap();
     let id = waiting["fields"]["id"].as_str().unwrap();
     ok(&run(cluster, "operator-3", &format!("order veto {id} --reason no")));

@@ -60,6 +60,7 @@ impl Resolver<'_> {
         for grant in &stated.grants {
             self.check_list(word, "operations", grant.get_ref().operations.as_ref())?;
         }
+        self.compare_defaults(&entry);
         self.compare_demands(&entry);
         self.warn_of_access(&entry, &key);
         self.place(Revised::Access(name.clone()), word);
@@ -110,7 +111,14 @@ impl Resolver<'_> {
         if let Some(committee) = committees(self.snapshot, name).into_iter().find(differs) {
             let threshold = committee.threshold().get();
             let nodes = committee.indices().map(|index| self.snapshot.node_name(index)).collect();
-            remarks.push(Remark::Committee { key: name.clone(), threshold, nodes });
+            let names = stated.nodes.iter().flatten().map(|word| word.get_ref().as_str());
+            let names = names.collect::<Vec<_>>().join(",");
+            let options = [
+                (!names.is_empty()).then(|| format!("--committee {names}")),
+                stated.threshold.map(|stated| format!("--threshold {stated}")),
+            ];
+            let options = options.into_iter().flatten().collect();
+            remarks.push(Remark::Committee { key: name.clone(), threshold, nodes, options });
         }
         if let Some(stated) = stated.allow_absent.filter(|stated| *stated != absent) {
             remarks.push(Remark::Absences { key: name.clone(), actual: absent, stated });
@@ -130,6 +138,25 @@ impl Resolver<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Reports a key whose entry leaves its threshold or nodes to `[defaults]`, and that has others.
+    fn compare_defaults(&mut self, entry: &Entry<'_>) {
+        let (key, defaults) = (entry.name, &self.source.content.defaults);
+        let all = committees(self.snapshot, key);
+        let thresholds: BTreeSet<u16> = all.iter().map(|own| own.threshold().get()).collect();
+        if let (None, Some(usual)) = (entry.stated.threshold, defaults.threshold)
+            && let Some(&actual) = thresholds.iter().find(|actual| **actual != usual)
+        {
+            let (key, is_drift) = (key.clone(), actual < usual && thresholds.len() == 1);
+            self.desired.remarks.push(Remark::UnlistedThreshold { key, actual, is_drift });
+        }
+        if let (None, Some(usual @ [_, ..])) = (&entry.stated.nodes, defaults.nodes.as_deref()) {
+            let nodes = all.iter().copied().flat_map(Committee::indices);
+            let mut names = nodes.map(|index| self.snapshot.node_name(index));
+            let other = names.find(|name| usual.iter().all(|word| word.get_ref() != name));
+            self.desired.remarks.extend(other.map(|node| Remark::UnlistedNode(key.clone(), node)));
+        }
     }
 
     fn compare_demands(&mut self, entry: &Entry<'_>) {

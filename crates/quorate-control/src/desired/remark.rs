@@ -5,6 +5,7 @@ use crate::{
     decision::Stamp,
     snapshot::{Doubt, Part, Unknown},
 };
+use quorate_board::freeze::Target;
 use quorate_types::{Grantee, Hash, KeyName, Millis, PartyName, Scheme};
 use thiserror::Error;
 
@@ -49,8 +50,8 @@ pub enum Remark {
     Lost(KeyName),
     #[error("{0} is disabled: state disabled = true, or disabled = false to enable it")]
     Disabled(KeyName),
-    #[error("a present or scheduled version of {key} is on {threshold} of {}: quorate share reshare {key}", .nodes.join(", "))]
-    Committee { key: KeyName, threshold: u16, nodes: Vec<String> },
+    #[error("a present or scheduled version of {key} is on {threshold} of {}: correct the file, or quorate share reshare {key} {}", .nodes.join(", "), .options.join(" "))]
+    Committee { key: KeyName, threshold: u16, nodes: Vec<String>, options: Vec<String> },
     #[error(
         "{key} has allow_absent = {actual}: correct the file, or quorate share refresh {key} --allow-absent {stated}"
     )]
@@ -101,6 +102,13 @@ pub enum Remark {
         "the file does not show that mandate {0} omits some nodes, as after a drain: state its `committees`"
     )]
     UnlistedCommittees(KeyName),
+    /// It is drift only if all versions have one threshold, which a file can state, and that is lower.
+    #[error(
+        "the file does not show that key {key} has threshold = {actual}, and not that of [defaults]"
+    )]
+    UnlistedThreshold { key: KeyName, actual: u16, is_drift: bool },
+    #[error("the file does not show that key {0} is on {1}, which [defaults] omits")]
+    UnlistedNode(KeyName, String),
 
     #[error(
         "claim {claim:?} in a grant of {key} has an empty list, which accepts EVERY value: remove the grant, or write \"any\""
@@ -108,6 +116,14 @@ pub enum Remark {
     EmptyClaim { key: KeyName, claim: String },
     #[error("approver {approver} of {key} is neither an operator nor a client of the file")]
     FormerApprover { key: KeyName, approver: PartyName },
+    #[error("{0} is frozen, which no file changes: see quorate freeze list")]
+    Frozen(Target),
+    #[error("mandate {0} allows nothing: its end, {1}, has passed")]
+    ExpiredMandate(KeyName, Millis),
+    #[error(
+        "the veto of the waiting mandate for {0} gives the earlier one back to its holder, until this plan has its signatures"
+    )]
+    MandateReturns(KeyName),
     #[error("some versions of {0} are disabled, which only quorate key enable changes")]
     DisabledVersions(KeyName),
     #[error(
@@ -163,8 +179,14 @@ impl Remark {
             | Self::Demands { .. }
             | Self::UnlistedClient(_)
             | Self::UnlistedRight(..)
+            | Self::UnlistedThreshold { is_drift: true, .. }
+            | Self::UnlistedNode(..)
             | Self::UnlistedCommittees(_) => RemarkKind::Unlisted,
             Self::SeedLife { .. }
+            | Self::UnlistedThreshold { .. }
+            | Self::Frozen(_)
+            | Self::ExpiredMandate(..)
+            | Self::MandateReturns(_)
             | Self::EmptyClaim { .. }
             | Self::FormerApprover { .. }
             | Self::DisabledVersions(_)

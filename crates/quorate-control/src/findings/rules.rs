@@ -9,9 +9,11 @@ use crate::{
     },
 };
 use quorate_board::approvals::{Approver, Rule};
+use quorate_crypto::PublicKey;
 use quorate_types::{
     Committee, Grantee, NodeIndex, Purpose, Roster, mandate::Mandate, owner::OwnNodes,
 };
+use std::collections::BTreeSet;
 
 pub(super) fn mandates(snapshot: &Snapshot) -> impl Iterator<Item = Diagnostic> {
     snapshot.mandates.iter().flatten().filter_map(|(_, held)| {
@@ -104,13 +106,14 @@ pub fn mandates_on(snapshot: &Snapshot, node: NodeIndex) -> impl Iterator<Item =
     })
 }
 
-pub(super) fn approvals(snapshot: &Snapshot) -> Vec<Diagnostic> {
+pub(super) fn approvals(snapshot: &Snapshot, retired: &BTreeSet<&str>) -> Vec<Diagnostic> {
     let unenforced = known(&snapshot.health.unenforced).iter().filter_map(|rule| {
         let Unenforced::Approvals(key, nodes) = rule else { return None };
         Some(about_nodes(&codes::APPROVALS_UNENFORCED, nodes)?.with("key", key))
     });
     let rules = known(&snapshot.approvals).iter().map(|rule| &rule.value);
     let rules = rules.filter(|rule| !snapshot.is_deleted(&rule.key));
+    let rules = rules.filter(|rule| !retired.contains(rule.key.as_str()));
     unenforced.chain(rules.filter_map(|rule| unmet(snapshot, rule))).collect()
 }
 
@@ -140,8 +143,32 @@ fn unmet(snapshot: &Snapshot, rule: &Rule) -> Option<Diagnostic> {
         !snapshot.is_revoked(&approver.key)
             && (!approver.is_operator || snapshot.roster.is_operator(&approver.key))
     };
-    let left = rule.approvers.iter().filter(is_present).count();
+    let present: BTreeSet<_> = rule.approvers.iter().filter(is_present).map(|a| a.key).collect();
+    // Nobody approves their own request.
+    let is_own = requesters(snapshot, rule).is_some_and(|all| all.is_subset(&present));
+    let left = present.len() - usize::from(is_own);
     (left < needed).then(|| about(&codes::TOO_FEW_APPROVERS).with("left", left))
+}
+
+/// Returns the clients that have a grant and fall under a rule, if there are some and all are known.
+fn requesters(snapshot: &Snapshot, rule: &Rule) -> Option<BTreeSet<PublicKey>> {
+    let clients = |to: &Grantee| match to {
+        Grantee::Client { client, .. } => Some(vec![*client]),
+        Grantee::Group(name) => {
+            let group = snapshot.group(name).filter(|group| group.issuers.is_empty())?;
+            Some(group.members.iter().map(|member| member.client).collect())
+        }
+    };
+    let mut all = BTreeSet::new();
+    for grant in &snapshot.access(&rule.key)?.grants {
+        all.extend(clients(&grant.to)?);
+    }
+    if let Some(to) = &rule.grantee {
+        let ruled = clients(to)?;
+        all.retain(|client| ruled.contains(client));
+    }
+    all.retain(|client| !snapshot.is_revoked(client));
+    (!all.is_empty()).then_some(all)
 }
 
 /// Reports nodes without the owner's rule, and keys that provider nodes can use alone.

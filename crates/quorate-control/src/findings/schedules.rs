@@ -9,6 +9,7 @@ use crate::{
     },
 };
 use quorate_types::{Millis, share_age::DatedShare};
+use std::collections::BTreeSet;
 
 /// Reports the schedules under which a version is not refreshed or created.
 #[must_use]
@@ -35,8 +36,9 @@ pub(super) fn overdue(nodes: &[Node]) -> impl Iterator<Item = Diagnostic> {
 }
 
 /// Finds the rotations whose next version would break a later rule.
-pub(super) fn refused(snapshot: &Snapshot) -> Vec<Diagnostic> {
+pub(super) fn refused(snapshot: &Snapshot, retired: &BTreeSet<&str>) -> Vec<Diagnostic> {
     let keys = snapshot.keys.iter().flatten().filter(|(name, _)| !snapshot.is_deleted(name));
+    let keys = keys.filter(|(name, _)| !retired.contains(name.as_str()));
     let broken = keys.filter_map(|(name, key)| {
         let create = &snapshot.running_rotation(key)?.schedule.create;
         Some((broken_rule(snapshot, &create.committee, create.purpose.can_be_hybrid())?, name))

@@ -4,7 +4,10 @@
 //! serves the file is not ordered again, since that would restart its wait.
 
 use super::{
-    Need, Plan, Planner, Progress, dependencies::action, hindrance, needs, overtaking::staying,
+    Need, Plan, Planner, Progress,
+    dependencies::{action, notice},
+    hindrance, needs,
+    overtaking::staying,
     steps,
 };
 use crate::{
@@ -12,6 +15,7 @@ use crate::{
     desired::{Desired, Remark, Subject},
     snapshot::Snapshot,
 };
+use quorate_board::Notice;
 use quorate_types::{Action, CreateKey, Hash, Revised, authority::meet::effect};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +64,10 @@ impl Plan {
                 !unsettled.contains(&subject),
             ) {
                 Some(progress) => withheld.extend(own.take(count).map(|(at, _)| (at, progress))),
-                None => self.unwanted.push((decision.stamp.order, subject)),
+                None => {
+                    self.unwanted.push((decision.stamp.order, subject));
+                    self.remarks.extend(returning_mandate(snapshot, desired, decision));
+                }
             }
         }
         let mut progress = Vec::new();
@@ -77,6 +84,16 @@ impl Plan {
         let deferred: BTreeSet<_> = deferred.map(|item| item.subject.clone()).collect();
         self.remarks.extend(deferred.into_iter().map(Remark::Deferred));
     }
+}
+
+/// Reports a veto that gives back what the file does not. Unlike a grant, a mandate is restricted only
+/// while its successor waits.
+fn returning_mandate(snapshot: &Snapshot, desired: &Desired, vetoed: &Decision) -> Option<Remark> {
+    let Some(Notice::Mandate(next)) = notice(vetoed) else { return None };
+    let held = snapshot.held_mandates().find(|held| held.prefix == next.prefix)?;
+    let stated = desired.mandates.get(&next.prefix)?.as_ref();
+    let returns = !held.is_within(next) && stated.is_none_or(|stated| !held.is_within(stated));
+    returns.then(|| Remark::MandateReturns(next.prefix.clone()))
 }
 
 /// Returns what a waiting decision means for the plan's `next` one about its subject; `None` if it

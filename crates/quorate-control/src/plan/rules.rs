@@ -3,7 +3,7 @@
 use super::{Intent, Phase, Planner, access::first_version, bridge::grantee};
 use crate::{
     desired::{Key, Remark, Subject, has_same_custodians},
-    snapshot::{HeldMandate, MandateState},
+    snapshot::{HeldMandate, MandateState, RuleName},
 };
 use quorate_board::{Notice, cooling, hybrid, mandate::EndMandate, readers, refresh};
 use quorate_recovery::{BackupOrder, Pause};
@@ -70,6 +70,13 @@ impl<'a> Planner<'a> {
                 }
                 continue;
             };
+            // A line that time has overtaken must not stop the rest of its file.
+            if let Some(until) = new.until.filter(|until| *until < self.snapshot.now)
+                && self.is_over(prefix)
+            {
+                self.remarks.push(Remark::ExpiredMandate(prefix.clone(), until));
+                continue;
+            }
             let phase = match held {
                 Some(held) if self.is_as_stated(held, new) => continue,
                 Some(held) if new.is_within(&held.mandate) => Phase::NarrowMandate,
@@ -91,6 +98,14 @@ impl<'a> Planner<'a> {
 
     fn held_mandate(&self, prefix: &KeyName) -> Option<&'a HeldMandate> {
         self.snapshot.mandates.as_ref().ok()?.get(prefix)
+    }
+
+    /// Returns whether a prefix has had a mandate, which has expired or was ended.
+    fn is_over(&self, prefix: &KeyName) -> bool {
+        match self.held_mandate(prefix) {
+            Some(held) => self.snapshot.mandate_state(held) == MandateState::Expired,
+            None => self.snapshot.decided.contains_key(&RuleName::Mandate(prefix.clone())),
+        }
     }
 
     fn is_as_stated(&self, held: &HeldMandate, stated: &Mandate) -> bool {

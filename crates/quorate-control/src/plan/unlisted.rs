@@ -5,6 +5,7 @@ use crate::{
     desired::{Desired, Remark, Subject},
     snapshot::{MandateState, RuleName, Snapshot},
 };
+use quorate_board::freeze::Target;
 use quorate_types::{GroupMember, KeyName, Revised};
 use std::collections::BTreeSet;
 
@@ -22,6 +23,14 @@ impl Plan {
         }
         let rules = rules(snapshot).into_iter().filter(|subject| !desired.states(subject));
         self.remarks.extend(rules.map(Remark::Unlisted));
+        let frozen = snapshot.freezes.iter().flatten().map(|freeze| &freeze.target);
+        let frozen = frozen.filter(|target| match target {
+            Target::Key(key) => desired.keys.contains_key(key),
+            Target::Client(key) => desired.clients.values().any(|client| client == key),
+            other => **other == Target::Everything,
+        });
+        let frozen: BTreeSet<Target> = frozen.cloned().collect();
+        self.remarks.extend(frozen.into_iter().map(Remark::Frozen));
     }
 }
 

@@ -38,6 +38,9 @@ pub(crate) struct ClusterStatus {
 /// Fails if no coordinator answers.
 pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
+    if args.check.is_some() {
+        Box::pin(operator.try_as_reader()).await;
+    }
     let depth = if args.check.is_some() { Depth::AllKeys } else { Depth::FirstKeys };
     let (sender, nodes) = oneshot::channel();
     let status = async {

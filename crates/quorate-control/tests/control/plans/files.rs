@@ -2,12 +2,14 @@
 
 use super::scenario::{compare, finished, parse};
 use crate::world::{self, CLIENTS, key_name};
+use quorate_board::freeze::Target;
 use quorate_control::{
     desired::{Desired, File, Remark, Source, Subject, export},
+    findings::{codes, findings},
     plan::Plan,
-    snapshot::{Doubt, RuleName, Snapshot},
+    snapshot::{Doubt, Freeze, RuleName, Snapshot},
 };
-use quorate_types::{Action, Disabled, KeyVersion, Revised};
+use quorate_types::{Action, Disabled, KeyVersion, Millis, Revised};
 
 /// Returns a file with the usual clients and these tables.
 pub(super) fn file(tables: &str) -> Source {
@@ -122,6 +124,66 @@ fn every_version_must_have_the_stated_threshold() {
     next.version = KeyVersion::new(2).unwrap();
     cluster.enact(&cluster.draft(Action::CreateKey(next)));
     assert!(drifts(&cluster, &file("[keys.k0]\nthreshold = 4")));
+}
+
+#[test]
+fn key_that_differs_from_the_defaults_is_reported() {
+    let (stated, silent) = ("[keys.k0]\nthreshold = 4", "[keys.k0]");
+    let (higher, usual) = (cluster(&[stated]), cluster(&[silent]));
+    assert!(matches!(planned(&higher, silent).remarks[..], [Remark::UnlistedThreshold { .. }]));
+    assert!(!drifts(&higher, &authoritative(silent)));
+    for defaults in ["threshold = 4", "nodes = ['node-1', 'node-2', 'node-3']"] {
+        let text = file(silent).text.replace("threshold = 3", defaults);
+        assert!(!drifts(&usual, &parse(&text)));
+        assert!(drifts(&usual, &parse(&format!("authoritative = true\n{text}"))), "{defaults}");
+    }
+    let remarks = planned(&usual, &format!("{stated}\nnodes = ['node-1', 'node-2']")).remarks;
+    let remedy = "quorate share reshare k0 --committee node-1,node-2 --threshold 4";
+    assert!(remarks[0].to_string().ends_with(remedy), "{remarks:?}");
+}
+
+#[test]
+fn freeze_is_reported() {
+    let (mut cluster, target) = (cluster(&["[keys.k0]"]), Target::Key(key_name(0)));
+    let freeze =
+        Freeze { order: None, node: None, target: target.clone(), by: Vec::new(), until: None };
+    cluster.freezes = Ok(vec![freeze.clone(), freeze]);
+    assert_eq!(planned(&cluster, "[keys.k0]").remarks, [Remark::Frozen(target)]);
+}
+
+#[test]
+fn expired_mandate_stops_no_restriction() {
+    let until = world::NOW.plus(Millis::DAY);
+    let mandate = format!("[mandates.'a/']\nclient = 'c0'\nquota = 1\nuntil = '{until}'\n");
+    let granted = format!("{mandate}[keys.k0]\nclients = ['c0']");
+    for files in [vec![&granted[..]], vec![&granted[..], "[mandates.'a/']\nquota = 0"]] {
+        let later = Snapshot { now: until.plus(Millis::DAY), ..cluster(&files) };
+        let plan = planned(&later, &format!("{mandate}threshold = 4\n[keys.k0]"));
+        assert!(plan.restricts() && plan.items.len() == 1);
+        assert!(matches!(plan.remarks[..], [Remark::ExpiredMandate(..)]));
+    }
+}
+
+#[test]
+fn approvals_matter_to_doctor_while_a_key_is_in_use() {
+    let is_reported = |lines: &str| {
+        let tables = format!("[keys.k0]\napprovals = [{{ approvers = ['c0'] }}]\n{lines}");
+        findings(&cluster(&[&tables])).iter().any(|found| found.is(&codes::TOO_FEW_APPROVERS))
+    };
+    assert!(is_reported("clients = ['c0']"), "nobody approves their own request");
+    assert!(is_reported("groups = ['g0']\n[groups.g0]\nmembers = ['c0']"));
+    assert!(!is_reported("clients = ['c0', 'c1']"));
+    assert!(!is_reported("clients = ['c0']\ndisabled = true"));
+}
+
+#[test]
+fn retired_key_needs_no_new_versions() {
+    let is_reported = |line: &str| {
+        let key = format!("[keys.k0]\nrotate_every = '9d'\n{line}");
+        let found = findings(&cluster(&[&key, "[rules]\nhybrid = true"]));
+        found.iter().any(|found| found.is(&codes::ROTATION_REFUSED))
+    };
+    assert!(is_reported("") && !is_reported("disabled = true"));
 }
 
 #[test]

@@ -92,6 +92,17 @@ fn reverted_file_vetoes_and_repeated_one_warns() {
 }
 
 #[test]
+fn veto_that_gives_a_mandate_back_is_reported() {
+    let (before, holder) = (cluster(&[MANDATE, WAIT]), |name| MANDATE.replace("c0", name));
+    let waiting = stopped(&before, &planned(&before, &holder("c1")));
+    let warns = |tables: &str| {
+        planned(&waiting, tables).remarks.iter().any(|r| matches!(r, Remark::MandateReturns(_)))
+    };
+    assert!(warns(&holder("c2")) && warns("[mandates.'a/']\nquota = 0"));
+    assert!(!warns(&holder("c1")) && !warns(MANDATE));
+}
+
+#[test]
 fn restriction_overtakes_a_gain_and_goes_alone() {
     for table in ["[keys.k0]\nclients", "[keys.k0]\ngroups = ['g0']\n[groups.g0]\nmembers"] {
         let with = |clients| format!("{table} = [{clients}]\n");
