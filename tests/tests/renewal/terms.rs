@@ -23,7 +23,9 @@ fn ordered_terms_outlast_renewal_and_drain() {
     cluster.wait_until_serving();
     // The raise is then no longer the head of its chain.
     ok(&run(&cluster, ALICE, "key rotate k"));
-    let lowered = submit(&cluster, "share refresh k --version 1", |o| o.nonce = sequel::nonce());
+    let lowered = submit(&cluster, "share reshare k --version 1 --threshold 2", |o| {
+        o.nonce = sequel::nonce()
+    });
     has(&stderr(&lowered), "a renewal must not lower the threshold of k from 3 to 2");
 
     let renewed = renew(&cluster);
@@ -34,6 +36,35 @@ fn ordered_terms_outlast_renewal_and_drain() {
     ok(&drained);
     has(&stderr(&drained), "apart version 1 goes from 2 of nodes 2,3,4,5");
     assert_eq!(["k", "apart", "loose"].map(|key| terms(&cluster, key)), [(3, 4), (3, 4), (2, 3)]);
+}
+
+#[test]
+#[ignore = "ci"]
+fn every_reshare_keeps_what_it_does_not_state() {
+    let mut cluster = Cluster::of(5).threshold(2).start();
+    ok(&run(&cluster, ALICE, "key create loose --threshold 3 --allow-absent 1 --yes"));
+    for line in ["refresh loose", "refresh --all", "repair 1", "schedule loose --every 30d"] {
+        ok(&run(&cluster, ALICE, &format!("share {line}")));
+        assert_eq!(terms(&cluster, "loose"), (3, 4), "{line}");
+    }
+    ok(&run(&cluster, ALICE, "share reshare loose --threshold 2"));
+    assert_eq!(terms(&cluster, "loose"), (2, 4));
+    ok(&run(&cluster, ALICE, "share refresh loose --allow-absent 0"));
+    assert_eq!(terms(&cluster, "loose"), (2, 5));
+
+    ok(&run(&cluster, ALICE, "key create apart --threshold 2 --committee 1,2,3,4"));
+    cluster.kill(5);
+    for line in ["loose --threshold 3", "apart --committee 2,3,4,5"] {
+        let stalled = submit(&cluster, &format!("share reshare {line}"), |_| {});
+        has(&stderr(&stalled), "no answer to the");
+    }
+    let back = run(&cluster, ALICE, "share refresh apart");
+    ok(&back);
+    has(&stderr(&back), "gives up the unfinished move of apart version 1 to 2 of nodes 2,3,4,5");
+    let raised = run(&cluster, ALICE, "share refresh loose --allow-absent 1 --yes");
+    ok(&raised);
+    has(&stderr(&raised), "goes from 2 of nodes 1,2,3,4,5 (allow_absent 0) to 3 of");
+    assert_eq!(terms(&cluster, "loose"), (3, 4));
 }
 
 #[test]

@@ -43,6 +43,11 @@ impl Chain {
         }
     }
 
+    /// Takes the changes of terms that the author of the drafted moves has not asked for.
+    pub fn take_changes(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.changes)
+    }
+
     /// Advances the chain past a drafted order.
     pub(super) fn advance(&mut self, order: &Order) {
         self.head = order_hash(&order.fingerprint, &order.to_bytes());

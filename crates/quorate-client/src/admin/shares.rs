@@ -5,7 +5,7 @@ use super::{
     chain::Chain,
     committee::{committee, indices, receipts},
     hybrid::continued,
-    terms::{absences, check_placement, difference},
+    terms::{absences, check_placement, difference, given_up},
 };
 use crate::key::Key;
 use quorate_quorum::holders::{Evidence, Holders, Obstacles};
@@ -54,9 +54,11 @@ pub struct NewShares {
     pub change: Change,
     /// The number of the one version that moves; `None` for all.
     pub version: Option<u32>,
-    /// The absences and risks that operators accept. Unchanged nodes keep their risks. A version that
-    /// follows the roster or leaves a drained node also keeps the absences that it allows.
+    /// The absences and risks that operators accept. Unchanged nodes keep their risks. If it allows no
+    /// absence, each version keeps the absences that its newest order allows.
     pub tolerance: Tolerance,
+    /// Whether a `tolerance` without absences ends those that a version has allowed so far.
+    pub end_absences: bool,
     /// The seconds for which nodes serve the old shares beside the new ones.
     pub grace: u32,
     /// Whether the order ends the version's refresh schedule, instead of stating it again.
@@ -71,9 +73,14 @@ impl NewShares {
             change,
             version: None,
             tolerance: Tolerance::default(),
+            end_absences: false,
             grace: 0,
             end_schedule: false,
         }
+    }
+
+    fn keeps_absences(&self) -> bool {
+        self.tolerance.allow_absent == 0 && !self.end_absences
     }
 }
 
@@ -100,7 +107,7 @@ impl Admin<'_> {
         for key in &versions {
             orders.extend(self.next_move(&mut chain, key, new).await?);
         }
-        chain.changes.into_iter().for_each(|change| self.notice(change));
+        chain.take_changes().into_iter().for_each(|change| self.notice(change));
         Ok(orders)
     }
 
@@ -171,10 +178,12 @@ impl Admin<'_> {
         key: &Key,
         new: &NewShares,
     ) -> Result<Option<Reshare>, AdminError> {
-        let before = match new.change.keeps_terms() {
-            true => self.newest_order(key, chain).await?,
-            false => key.epoch().order().order().clone(),
-        };
+        let (held, mut before) =
+            (key.epoch().order().order(), self.newest_order(key, chain).await?);
+        let given_up = given_up(key, &before).filter(|_| new.change.stays_with_holders());
+        if given_up.is_some() {
+            before.clone_from(held);
+        }
         let Some(mut to) = reshare(roster, key, &before, chain, new)? else { return Ok(None) };
         to.committee = continued(key, to.committee, &self.committee_so_far(key, chain).await?)?;
         // What breaks the rules of every order is refused when it is signed.
@@ -183,11 +192,10 @@ impl Admin<'_> {
             check_placement(&self.operator.cluster(), &before, next, roster)?;
         }
         let own = key.epoch().terms();
-        let is_unasked = before != *key.epoch().order().order()
-            || absences(&to.committee, to.q) < absences(own.committee, own.q);
-        if new.change.keeps_terms() && is_unasked {
-            chain.changes.extend(difference(key, &to).map(Notice::TermsChange));
-        }
+        let has_fewer = absences(&to.committee, to.q) < absences(own.committee, own.q);
+        let is_unasked = before != *held || (has_fewer && new.keeps_absences());
+        let changes = difference(key, &to).filter(|_| is_unasked).into_iter().chain(given_up);
+        chain.changes.extend(changes.map(Notice::TermsChange));
         Ok(Some(to))
     }
 }
@@ -224,7 +232,7 @@ fn reshare(
     // Risks that operators accepted for these nodes need no second consent.
     let is_unchanged = indices(terms.committee) == nodes;
     let mut q = receipts(&committee, new.tolerance.allow_absent)?;
-    if new.change.keeps_terms() && new.tolerance.allow_absent == 0 {
+    if new.keeps_absences() {
         q = sequel::receipts(&terms, &committee);
     }
     Ok(Some(Reshare {
@@ -262,9 +270,14 @@ impl Change {
         })
     }
 
-    /// Returns whether the change is about nodes, and so must not decide anything about a key.
-    fn keeps_terms(&self) -> bool {
-        matches!(self, Self::Follow | Self::Renew(_) | Self::Drain { .. })
+    /// Returns whether the change asks for the nodes that hold the shares now. It is thus the way back
+    /// from an unfinished move to other nodes.
+    fn stays_with_holders(&self) -> bool {
+        match self {
+            Self::Refresh | Self::Schedule(_) | Self::Repair(_) => true,
+            Self::To { nodes, .. } => nodes.is_empty(),
+            Self::Follow | Self::Renew(_) | Self::Drain { .. } => false,
+        }
     }
 
     /// Does [`Self::apply`] for a version that is `held` by one committee, and `ordered` to another.
@@ -274,8 +287,11 @@ impl Change {
         held: &Committee,
         ordered: &Committee,
     ) -> Result<Option<(Vec<u16>, u16)>, AdminError> {
+        if !matches!(self, Self::Follow | Self::Renew(_) | Self::Drain { .. }) {
+            return self.apply(roster, ordered);
+        }
         let of_held = self.apply(roster, held)?;
-        if !self.keeps_terms() || held == ordered {
+        if held == ordered {
             return Ok(of_held);
         }
         let (staying, t) = (in_roster(roster, ordered), ordered.threshold().get());

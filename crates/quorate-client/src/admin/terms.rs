@@ -1,4 +1,4 @@
-//! The terms that a key version takes along when it follows a roster or leaves a drained node.
+//! The terms that a key version takes along whenever it gets new shares.
 //!
 //! They come from the key's chain, which is read from its head by hashes. A move names that head, so a
 //! coordinator that shows an older record, or hides an order, cannot change them.
@@ -106,6 +106,20 @@ pub(super) fn difference(key: &Key, to: &Reshare) -> Option<String> {
     (!is_same_place(before.committee, &to.committee) || before.q != to.q).then(|| {
         let (from, to) = (shape(before.committee, before.q), shape(&to.committee, to.q));
         format!("{name} version {version} goes from {from} to {to}")
+    })
+}
+
+/// Words the end of the `newest` order, if that is an unfinished move to other nodes.
+pub(super) fn given_up(key: &Key, newest: &Order) -> Option<String> {
+    let Action::Reshare(Reshare { name, version, committee, q, .. }) = &newest.action else {
+        return None;
+    };
+    (!committee.indices().eq(key.public().committee.indices())).then(|| {
+        format!(
+            "warning: this gives up the unfinished move of {name} version {version} to {}; to make \
+             it again, run quorate share reshare",
+            shape(committee, *q)
+        )
     })
 }
 

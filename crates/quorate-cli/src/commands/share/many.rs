@@ -65,7 +65,7 @@ pub(super) async fn run(
     (options.pace, options.with_rotations) = (pace, true);
     options.skip_moved_since =
         many.skip_moved_within.map(|minutes| Millis(now().0.saturating_sub(minutes * 60_000)));
-    if how.allow_absent > 0 && !how.yes && !confirmed(FEW_LIARS)? {
+    if options.shares.tolerance.allow_absent > 0 && !how.yes && !confirmed(FEW_LIARS)? {
         return Err(Failure::new("not ordered"));
     }
     if how.end_schedule {

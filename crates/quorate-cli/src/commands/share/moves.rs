@@ -23,9 +23,8 @@ use std::time::Duration;
 /// Options of every command that moves shares.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ShareHow {
-    /// Number of nodes of the new committee that may be absent
-    #[arg(long, default_value_t = 0, value_name = "K")]
-    pub(crate) allow_absent: u16,
+    #[command(flatten)]
+    pub(crate) allow_absent: Absences,
     /// Seconds for which the old epoch is served beside the new one
     #[arg(long, default_value_t = 0, value_name = "SECONDS")]
     pub(crate) grace: u32,
@@ -46,6 +45,27 @@ pub(crate) struct ShareHow {
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) order: OrderOut,
+}
+
+/// The absences that a command states, if any.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(crate) struct Absences {
+    /// Number of nodes of the new committee that may be absent (default: unchanged)
+    #[arg(id = "allow_absent", long = "allow-absent", value_name = "K")]
+    pub(crate) stated: Option<u16>,
+}
+
+/// Released argument types have only a number, in which 0 is the default.
+impl From<u16> for Absences {
+    fn from(number: u16) -> Self {
+        Self { stated: (number > 0).then_some(number) }
+    }
+}
+
+impl From<Absences> for u16 {
+    fn from(absences: Absences) -> Self {
+        absences.stated.unwrap_or(0)
+    }
 }
 
 /// Options of commands that process many keys.
@@ -238,7 +258,9 @@ pub(super) fn not_in_roster(index: u16) -> Failure {
 pub(crate) fn new_shares(change: Change, how: &ShareHow) -> NewShares {
     let mut new = NewShares::new(change);
     new.version = how.version;
-    new.tolerance = tolerance(how.allow_absent, how.danger_concentrated, how.acknowledge_fragile);
+    new.tolerance =
+        tolerance(how.allow_absent.into(), how.danger_concentrated, how.acknowledge_fragile);
+    new.end_absences = how.allow_absent.stated == Some(0);
     new.grace = how.grace;
     new.end_schedule = how.end_schedule;
     new

@@ -16,7 +16,7 @@ use quorate_client::{
     admin::{AdminError, Change, NewShares, internal::Chain},
     ordering::Receipt,
 };
-use quorate_types::{Cluster, KeyName, KeyVersion, NodeIndex, Roster, order::order_hash};
+use quorate_types::{Cluster, KeyName, KeyVersion, NodeIndex, Order, Roster, order::order_hash};
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
@@ -62,7 +62,7 @@ pub(crate) async fn move_key(
     for key in &versions {
         // A version that the change does not affect needs no order.
         let Some(order) = admin.next_move(&mut chain, key, &new).await? else { continue };
-        warn_of_few_liars(&order.action, how.yes)?;
+        warn_of_terms(&order, &mut chain, how)?;
         let signed = sign(operator, &order)?;
         let before = Before::new(key, &order_hash(cluster.fingerprint(), &signed.0.body));
         lines.extend(render::order_after(&order, &cluster, Some(&before)).0);
@@ -89,6 +89,12 @@ pub(crate) async fn move_key(
     let rotation = RotationStatus::from_heads(&heads, versions.last().map(Key::version));
     let rotation = rotation.filter(|_| is_schedule && how.version.is_none()).map(Box::new);
     Ok(MoveReport::Moved(Moves { cluster, versions: moves, ended: ends, rotation }))
+}
+
+/// Shows the terms that change unasked. Absences that a version keeps need no second consent.
+fn warn_of_terms(order: &Order, chain: &mut Chain, how: &ShareHow) -> Result<(), Failure> {
+    chain.take_changes().iter().for_each(|change| eprintln!("{change}"));
+    warn_of_few_liars(&order.action, how.yes || how.allow_absent.stated.is_none())
 }
 
 /// Returns the moves of a submitted set. A failure also tells of the versions that moved before it.
@@ -189,7 +195,7 @@ async fn write_schedules(
     let admin = drafter(operator, &how.order);
     for key in versions.iter().rev() {
         let Some(order) = admin.next_move(&mut chain, key, new).await? else { continue };
-        warn_of_few_liars(&order.action, how.yes)?;
+        warn_of_terms(&order, &mut chain, how)?;
         let signed = sign(operator, &order)?;
         let before = Before::new(key, &order_hash(cluster.fingerprint(), &signed.0.body));
         let path = if files.is_empty() { file.to_owned() } else { beside(file, key.version()) };
