@@ -150,7 +150,46 @@ fn retries_converge_and_a_rival_has_a_remedy() {
     done(cluster, &["order", "resolve", sides[0], sides[1]]);
     // A refresh needs all five nodes on one chain.
     for key in ["new", "old", "rival"] {
-        done(cluster, &["share", "refresh", key]);
+        done(cluster, &["share", "refresh", key, "--allow-absent", "0"]);
     }
+    assert_eq!(forks(cluster), [""; 0]);
+}
+
+#[test]
+#[ignore = "ci"]
+fn retries_converge_without_a_majority() {
+    tie(4);
+}
+
+#[test]
+#[ignore = "ci"]
+fn retries_converge_while_the_deciding_node_is_down() {
+    tie(5);
+}
+
+/// Gives each of two attempts to two nodes, and stops any further node.
+fn tie(nodes: u16) {
+    let cluster = &mut Cluster::of(nodes).threshold(2).start();
+    let create = "key create tied --client client --allow-absent 1 --yes";
+    let files = ["first", "second"].map(|name| cluster.home(name).display().to_string());
+    for file in &files {
+        done(cluster, &words(&format!("{create} --order-out {file}")));
+    }
+    cluster.stop_coordinator();
+    (5..=nodes).for_each(|node| cluster.kill(node));
+    for (node, file) in (1..=4).zip(files.iter().cycle()) {
+        done(cluster, &words(&format!("--node node-{node} order submit {file}")));
+    }
+    cluster.start_coordinator();
+    eventually("the nodes serve", || (1..=4).all(|node| cluster.is_serving(node)));
+    if nodes == 4 {
+        eventually("the smaller hash has won", || forks(cluster).is_empty());
+    }
+    eventually("a further attempt creates it", || {
+        cluster.operator(&words(create)).status.success()
+    });
+    (5..=nodes).for_each(|node| cluster.start_node(node));
+    cluster.wait_until_serving();
+    done(cluster, &words("share refresh tied --allow-absent 0"));
     assert_eq!(forks(cluster), [""; 0]);
 }

@@ -2,8 +2,9 @@
 //!
 //! A caller who has lost the answer signs a second order for the same place, and nodes that have missed
 //! the first take it. Both ask for the same key version, so operators have nothing to choose: a node
-//! drops an order that has created nothing, in favour of the one that most nodes hold. That decides no
-//! birth, since a member signs only one first epoch of a version active, under whichever order.
+//! drops an order that has created nothing, in favour of the one that most nodes hold, or that wins
+//! a tie. That decides no birth, since a member signs only one first epoch of a version active, under
+//! whichever order.
 
 use super::{end::branch, follower, record};
 use crate::{
@@ -42,14 +43,22 @@ pub(crate) fn give_way(orders: &Orders, missed: &[VerifiedOrder]) -> Result<(), 
     let (chain, before) = (ChainId::Key(create.name.clone()), winner.order().predecessor);
     let Some(rival) = follower(store, &chain, &before).map_err(failed)? else { return Ok(()) };
     let (cluster, creator) = (local.cluster(), creator(store, create).map_err(failed)?);
+    let held = branch(local, &chain, &rival).map_err(failed)?;
+    let nodes = cluster.roster().nodes.len();
+    let needed = match creator {
+        // A further attempt has followed the winner, which ends a tie while a node is down.
+        None if missed.len() > held.len() => nodes / 2,
+        // Coordinators break a tie between heads in the same way.
+        None if winner.hash() < rival => nodes.div_ceil(2),
+        _ => nodes / 2 + 1,
+    };
     let has_prevailed = |order: &VerifiedOrder| {
         let peers = orders.authority.vouched.peers(&order.hash(), &cluster.roster_hash());
-        peers > cluster.roster().nodes.len() / 2 || creator == Some(order.hash())
+        peers >= needed || creator == Some(order.hash())
     };
     if !missed.iter().any(has_prevailed) || super::fell(local, &winner.hash())?.is_some() {
         return Ok(());
     }
-    let held = branch(local, &chain, &rival).map_err(failed)?;
     let is_void = |order: &VerifiedOrder| is_retry(winner, order) && creator != Some(order.hash());
     if held.is_empty() || !held.iter().all(is_void) {
         return record(local, &rival, winner).map(drop);
