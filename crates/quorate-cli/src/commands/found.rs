@@ -97,7 +97,7 @@ pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
     let own = match earlier.filter(|own| is_founded || own.roster.written_at == since) {
         Some(earlier) => earlier,
         None => {
-            meeting.room.send(DESCRIPTION, description.text.clone());
+            meeting.room.send(DESCRIPTION, description.letter());
             let cards = cards::confirm(&mut meeting.room, &description, founder, card).await?;
             let roster = description.roster(&cards.keys, cards.operators, since);
             Signature::new(cx, &description, (roster, cards.custodians), &key, args.yes)?
@@ -107,7 +107,7 @@ pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
     let whole = if is_founded {
         cx.home()?.cluster().chain()[0].clone()
     } else {
-        meeting.room.send(DESCRIPTION, description.text.clone());
+        meeting.room.send(DESCRIPTION, description.letter());
         collect_signatures(&mut meeting, own.signed.clone()).await?
     };
     let report = own.finish(cx, &description, whole.clone())?;
@@ -147,7 +147,7 @@ async fn deliver(
     eprintln!("All operators have signed. A party that is awaited can repeat its command.");
     // An operator who repeats `join` must find the roster as soon as the description.
     flush(&mut meeting.room).await?;
-    meeting.room.send(DESCRIPTION, description.text.clone());
+    meeting.room.send(DESCRIPTION, description.letter());
     let is_custodian = |guest: &Guest| matches!(guest, Guest::Custodian(..));
     let (custodians, members) =
         (meeting.guests(is_custodian), meeting.guests(|g| !is_custodian(g)));
@@ -227,7 +227,7 @@ async fn await_description(
     };
     let is_wanted = |own: &str| own == DESCRIPTION || own == topic::ROSTER;
     let (text, has_roster) = room.wait(&is_wanted, find).await.map_err(failed)?;
-    Ok((Description::parse(Path::new("the founder's description"), text)?, has_roster))
+    Ok((Description::from_letter(&text)?, has_roster))
 }
 
 /// Checks that the founder has signed this very roster, and with its nonce the description.

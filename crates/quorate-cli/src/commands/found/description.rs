@@ -3,7 +3,7 @@
 mod check;
 
 use crate::error::Failure;
-use quorate_client::backup::CustodianCard;
+use quorate_client::{backup::CustodianCard, founding::with_settings};
 use quorate_control::desired::{Source, Toml, Word, list, quoted};
 use quorate_crypto::{
     MAX_COMMITTEE, PublicKey,
@@ -22,6 +22,11 @@ use std::{
 };
 
 pub(super) const EXAMPLE: &str = include_str!("example.toml");
+
+/// Precedes a description whose roster states the homes' settings. An earlier release would build another
+/// roster, and instead shows this line as a mistake before anybody reads a code.
+const PREAMBLE: &str =
+    "release = 'the founder has a later one: upgrade quorate, and repeat this command'\n";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -90,10 +95,12 @@ struct Custodian {
 
 /// A description that has passed all checks that need no key.
 pub(super) struct Description {
-    pub(super) text: String,
+    text: String,
     /// Everybody, the founder first.
     pub(super) parties: Vec<Guest>,
     pub(super) threshold: u16,
+    /// Whether the roster states the homes' settings. That of a founder with release 0.1.2 does not.
+    pub(super) states_settings: bool,
     name: PartyName,
     quorum: u16,
     own_nodes: Vec<String>,
@@ -139,6 +146,7 @@ impl Description {
             custodians_needed: written
                 .custodians_needed
                 .unwrap_or(majority(written.custodian.len())),
+            states_settings: true,
             own_nodes,
             committee: Vec::new(),
             allow_absent: 0,
@@ -151,10 +159,24 @@ impl Description {
         Ok(description)
     }
 
+    /// Returns the letter in which the founder sends the description.
+    pub(super) fn letter(&self) -> String {
+        format!("{PREAMBLE}{}", self.text)
+    }
+
+    /// Reads that letter. If a relay removes the preamble, the founder's roster has another nonce.
+    pub(super) fn from_letter(letter: &str) -> Result<Self, Failure> {
+        let text = letter.strip_prefix(PREAMBLE);
+        let read =
+            Self::parse(Path::new("the founder's description"), text.unwrap_or(letter).into())?;
+        Ok(Self { states_settings: text.is_some(), ..read })
+    }
+
     /// Returns the first roster's nonce, by which its signatures cover the whole description.
     pub(super) fn nonce(&self) -> [u8; 32] {
         let hash = hash32(Label::BOARD_HASH, &[b"QFND", self.text.as_bytes()]);
-        quorate_client::founding::with_settings(founding_nonce(hash), self.threshold)
+        let nonce = founding_nonce(hash);
+        if self.states_settings { with_settings(nonce, self.threshold) } else { nonce }
     }
 
     /// Returns the first roster. `keys` has one for each party.
@@ -302,4 +324,20 @@ fn parties(source: &Source<Written>) -> Result<Vec<Guest>, Failure> {
         ));
     }
     Ok(parties)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_release_of_a_founder_has_its_nonce() {
+        let own = Description::parse(Path::new("example"), EXAMPLE.into()).unwrap();
+        assert_eq!(Description::from_letter(&own.letter()).unwrap().nonce(), own.nonce());
+        let earlier = founding_nonce(hash32(Label::BOARD_HASH, &[b"QFND", EXAMPLE.as_bytes()]));
+        assert_eq!(Description::from_letter(EXAMPLE).unwrap().nonce(), earlier);
+        // An earlier release parses the whole letter.
+        let refusal = Description::parse(Path::new("letter"), own.letter()).err().unwrap();
+        assert!(refusal.message.contains(PREAMBLE.trim()), "{refusal}");
+    }
 }
