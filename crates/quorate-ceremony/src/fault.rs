@@ -113,7 +113,7 @@ pub enum Fault {
     // The problem is at this node.
     /// Somebody signs with this node's identity. The key is frozen here from now on.
     #[error("somebody else signs with this node's identity ({}): the key is frozen here; \
-             replace the node", .0.what)]
+             replace the node: quorate cluster replace NODE --invite", .0.what)]
     Impersonated(Box<Frozen>),
     /// The key was frozen here earlier.
     #[error("the key is frozen on this node: somebody else has signed with its identity")]

@@ -89,8 +89,10 @@ impl Admin<'_> {
     pub async fn check_replacement(
         &self,
         card: NodeCard,
+        accept_lost_keys: bool,
     ) -> Result<CheckedRoster, RosterChangeError> {
         let mut next = self.next_roster().await?;
+        next.accept_lost_keys = accept_lost_keys;
         next.replace_node(card.entry.index.get(), card)?;
         self.check_roster(next).await
     }

@@ -69,7 +69,8 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
         eprintln!(
             "The key-encryption key is no key file in the home, so it stays the same. Whoever has \
              copied it cannot open the next identity without a later copy of this home, but needs \
-             nothing else. If it may be copied, replace the node instead."
+             nothing else. If it may be copied, replace the node instead: quorate cluster replace NODE \
+             --invite"
         );
     }
     if let Some(folder) = succession.outside_folder() {

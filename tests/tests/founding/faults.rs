@@ -95,6 +95,30 @@ fn faulty_relay_renews_to_no_other_identity() {
 
 #[test]
 #[ignore = "long"]
+fn faulty_relay_replaces_with_no_other_machine() {
+    sweep(stopped_cluster, |team, fault| {
+        restore(team);
+        team.serve(&[&NODES[..], &[RELAY]].concat());
+        team.repeat("alice", "share status --prove --check", 0);
+        team.services.remove("node-1");
+        shell(team, "rm -r node-1");
+        let is_card_lost = fault.as_ref().is_some_and(|(frame, _)| frame.topic == "card");
+        let is_undisturbed = fault.is_none();
+        team.start("alice", "cluster replace node-1 --invite --accept-no-spare --yes");
+        let record = meet(team, &["node-1"], fault, |_| ());
+        let inbox = team.repeat("bob", "--output json order pending", 0);
+        let joined = team.cluster_in("node-1", "invited.roster");
+        assert!(joined.is_none() || joined == team.cluster_in("alice", "roster.json"));
+        if is_card_lost || is_undisturbed || joined.is_none() {
+            assert_eq!(inbox.contains("node-1"), is_undisturbed, "{inbox}\n{:#?}", team.screens);
+        }
+        team.services.clear();
+        record
+    });
+}
+
+#[test]
+#[ignore = "long"]
 fn faulty_relay_loses_nothing_in_a_recovery() {
     sweep(stopped_cluster, |team, fault| {
         restore(team);

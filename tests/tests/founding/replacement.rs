@@ -94,6 +94,41 @@ fn two_lost_nodes_are_replaced_under_a_cooling_off() {
 
 #[test]
 #[ignore = "ci"]
+fn replacement_can_give_up_a_lost_key() {
+    let cluster = &mut Cluster::of(4).threshold(2).operators(3).start();
+    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "key create lost --threshold 2 --committee 3,4 --acknowledge-fragile"));
+    let ciphertext = cluster.encrypt("k", b"kept");
+    cluster.kill(4);
+    let line = "cluster replace 4 --yes";
+    ends(start(cluster, ALICE, &format!("{line} --invite")), USAGE, "--accept-lost-keys");
+    let mut alice = start(cluster, ALICE, &format!("{line} --invite --accept-lost-keys"));
+    let signing = format!("{line} --code {}", meet(cluster, &mut alice, 4));
+    ends(alice, 0, "signed by 1 of 2");
+    ends(start(cluster, BOB, &signing), USAGE, "--accept-lost-keys");
+    ends(start(cluster, BOB, &format!("{signing} --accept-lost-keys")), 1, "CANNOT FOLLOW: lost");
+    [1, 2].into_iter().for_each(|node| cluster.kill(node));
+    eventually("the new node's share serves", || cluster.decrypt(&ciphertext).stdout == b"kept");
+}
+
+#[test]
+#[ignore = "ci"]
+fn no_file_gives_an_outside_node_an_own_name() {
+    let cluster = &mut Cluster::of(5).threshold(4).start();
+    ends(start(cluster, ALICE, "cluster owner --own 1,2,3 --threshold 4"), 0, "own");
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.home("node-1")).unwrap();
+    let [same, other] = ["node-1", "rented"]
+        .map(|name| format!("--node-file {}", cluster.new_node(1, name).display()));
+    let refusal = "node-1 has named an own node";
+    ends(start(cluster, ALICE, &format!("cluster replace 1 {same}")), USAGE, refusal);
+    ends(start(cluster, ALICE, "cluster remove 1"), 0, "holds");
+    ends(start(cluster, ALICE, &format!("cluster add {same}")), USAGE, refusal);
+    ends(start(cluster, ALICE, &format!("cluster add {other}")), 0, "holds");
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_name_gives_a_new_machine_no_standing() {
     let cluster = &mut Cluster::of(4).threshold(3).start();
     ends(start(cluster, ALICE, "cluster owner --own 1,2 --threshold 3"), 0, "own");

@@ -112,7 +112,7 @@ impl Cluster {
             Self::Add(args) => boxed(roster::nodes::add(cx, args)),
             Self::Remove(args) => boxed(roster::nodes::remove(cx, args)),
             Self::Replace(args) if args.is_guided() => {
-                boxed(renew::replace::run(cx, args.index, &args.guided))
+                boxed(renew::replace::run(cx, args.index, &args.guided, &args.losing))
             }
             Self::Replace(args) => boxed(roster::nodes::replace(cx, args)),
             Self::Renew(args) => boxed(renew::run(cx, args)),

@@ -21,6 +21,7 @@ use clap::Args;
 use quorate_board::sequel::is_code_of;
 use quorate_client::{
     Operator,
+    admin::RosterConsent,
     custody::Identities,
     renewal::{Awaits, Counts, Sequel, Upcoming},
 };
@@ -58,6 +59,9 @@ pub(crate) struct ClusterRenew {
     /// Whether the command is `cluster replace`.
     #[arg(skip)]
     pub(crate) replacing: bool,
+    /// The consent of `cluster replace` to the loss of keys.
+    #[arg(skip)]
+    pub(crate) consent: RosterConsent,
 }
 
 /// Begins, signs or continues a renewal. Without one, it names the node that is due.

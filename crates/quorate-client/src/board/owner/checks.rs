@@ -7,7 +7,7 @@ use super::OwnerRule;
 use crate::{board::Papers, operator::Operator};
 use quorate_board::{Notice, owner::Rule};
 use quorate_types::{
-    Action, Cluster, Committee, NodeIndex, Order, Roster, Terms,
+    Action, Cluster, Committee, NodeIndex, Order, PartyName, Roster, Terms,
     owner::{OwnNodes, OwnerError},
 };
 
@@ -106,12 +106,36 @@ impl Operator {
         }
         let mut own = Box::pin(self.client().owner_rule_among(&|_| true)).await?.nodes;
         own.follow(before, next);
-        let error = own.check_change(before, next).err()?;
+        let Err(error) = own.check_change(before, next) else {
+            return namesake(&cluster, &own, next).map(|name| {
+                format!(
+                    "{name} has named an own node of the owner, and own_nodes in the cluster's file \
+                     would take the new machine for that one. Give it another name; or, if the owner \
+                     runs it, first run: quorate cluster owner --own NODES --node-file CARD"
+                )
+            });
+        };
         Some(format!(
             "{error}. The successor of an own node keeps its provider; to name a further own node, \
              or to allow more outside ones, first run: quorate cluster owner"
         ))
     }
+}
+
+/// Returns the name of an own node, past or present, that `next` gives to a new outside node.
+fn namesake<'r>(cluster: &Cluster, own: &OwnNodes, next: &'r Roster) -> Option<&'r PartyName> {
+    let present = cluster.roster();
+    let earlier = (1..=present.version).filter_map(|version| cluster.roster_at(version));
+    let names: Vec<&PartyName> = (earlier.flat_map(|(roster, _)| &roster.nodes))
+        .filter(|node| own.contains(&node.identity))
+        .map(|node| &node.name)
+        .collect();
+    // An outside node keeps the name that it has already.
+    let is_outside = |name: &PartyName| {
+        present.nodes.iter().any(|node| node.name == *name && !own.contains(&node.identity))
+    };
+    let outside = next.nodes.iter().filter(|node| !own.contains(&node.identity));
+    outside.map(|node| &node.name).find(|name| names.contains(name) && !is_outside(name))
 }
 
 /// Returns why a roster cannot keep a rule.

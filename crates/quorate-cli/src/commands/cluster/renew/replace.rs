@@ -4,12 +4,15 @@
 
 use super::{ClusterRenew, advance, invite, read_identities, refuse_second, signing, told};
 use crate::{
-    commands::{cluster::roster::PROPOSAL_DAYS, relay::Meeting},
+    commands::{
+        cluster::roster::{Losing, PROPOSAL_DAYS},
+        relay::Meeting,
+    },
     context::{Context, require_operator},
     error::{Failure, code},
     io::output::Report,
     ordering::{
-        admin, caution, ordering,
+        admin, caution,
         step::{self, Step},
     },
 };
@@ -68,15 +71,21 @@ pub(crate) struct Guided {
 }
 
 /// Begins, signs or continues the replacement of a node.
-pub(crate) async fn run(cx: &Context, index: u16, args: &Guided) -> Result<Report, Failure> {
+pub(crate) async fn run(
+    cx: &Context,
+    index: u16,
+    args: &Guided,
+    losing: &Losing,
+) -> Result<Report, Failure> {
     let operator = &cx.operator()?;
     let state = Box::pin(State::read(operator, index)).await?;
     let (name, code, yes) = (&state.node.name, args.code.clone(), args.yes);
     let mut renewal =
         ClusterRenew { index: Some(index), code, yes, replacing: true, ..ClusterRenew::default() };
+    renewal.consent = losing.consent();
     if args.invite && (args.anew || !state.is_begun) {
         refuse_second(&state.rosters)?;
-        let site = Box::pin(args.checked_site(operator, &state)).await?;
+        let site = Box::pin(args.checked_site(operator, &state, losing)).await?;
         let inviting = invite::card(cx, operator, site, Occasion::Replacement, args.anew);
         let (card, code) = Box::pin(inviting).await?;
         renewal.code = Some(code);
@@ -142,7 +151,12 @@ impl State {
 
 impl Guided {
     /// Tries the roster with a made-up identity, so that no mistake shows after people have met.
-    async fn checked_site(&self, operator: &Operator, state: &State) -> Result<Site, Failure> {
+    async fn checked_site(
+        &self,
+        operator: &Operator,
+        state: &State,
+        losing: &Losing,
+    ) -> Result<Site, Failure> {
         let (old, key) = (&state.node, IdentityKey::generate(&mut rand::rng()));
         let new = NodeEntry {
             index: old.index,
@@ -156,7 +170,7 @@ impl Guided {
         let rule = Box::pin(operator.client().owner_rule()).await?;
         self.check_owner(rule.is_some_and(|rule| rule.nodes.contains(&old.identity)), old, &new)?;
         let (site, admin) = (Site::from(&new), admin(operator));
-        let checking = admin.check_replacement(NodeCard::sign(new, &key));
+        let checking = admin.check_replacement(NodeCard::sign(new, &key), losing.accept_lost_keys);
         let checked = told(operator, PROVING, checking).await?;
         // A lost node's shares are gone already, so waiting would only prolong the risk.
         if state.serves {
@@ -197,14 +211,16 @@ pub(super) async fn propose(
     args: &ClusterRenew,
 ) -> Result<Option<Report>, Failure> {
     let (admin, node) = (admin(operator), card.entry.clone());
-    let drafting = async { admin.seal_roster(admin.check_replacement(card).await?).await };
+    let checking = admin.check_replacement(card, args.consent.accept_lost_keys);
+    let drafting = async { admin.seal_roster(checking.await?).await };
     let draft = told(operator, PROVING, drafting).await?;
     Box::pin(caution(operator, &Papers::Roster(draft.chain()))).await;
     let lines = signing::roster_lines(&draft);
     Box::pin(signing::sign_sequel(operator, draft.roster(), Some(lines), args)).await?;
     let papers = Papers::Roster(admin.sign_roster(&draft)?.chain);
     let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
-    let taking = step::take(ordering(operator).proposal_life(life), &papers, Step::Advance);
+    let ordering = signing::consenting(operator, args).proposal_life(life);
+    let taking = step::take(ordering, &papers, Step::Advance);
     let taken = told(operator, "bringing the roster to the nodes", taking).await;
     if taken.failure.as_ref().is_none_or(|failure| failure.code == code::WAITING) {
         // Until now, a repeated command has found the card under the same invitation. One that is left

@@ -23,7 +23,7 @@ use crate::{
 };
 use quorate_client::{
     Operator,
-    admin::{KeyAtRisk, RosterConsent, RosterDraft},
+    admin::{KeyAtRisk, RosterDraft},
     board::{Papers, Pending},
     custody::Identities,
     ordering::{Ordering, Receipt},
@@ -74,7 +74,7 @@ pub(super) async fn join(
 ) -> Result<Option<Report>, Failure> {
     // Either command continues either procedure, and the proposer has said which one it is.
     let replacing = !told(operator, CHECKING, operator.is_renewal(&next.roster)).await?;
-    let kind = &ClusterRenew { replacing, ..args.clone() };
+    let kind = &ClusterRenew { replacing, index: Some(next.node.index.get()), ..args.clone() };
     let (ordering, own) = (consenting(operator, args), operator.identity().public());
     let pending = match &next.awaits {
         Awaits::Signatures(pending) => pending,
@@ -84,7 +84,7 @@ pub(super) async fn join(
             told(operator, CHECKING, caution(operator, &next.papers)).await;
             sign_sequel(operator, &next.roster, None, kind).await?;
             let taking = step::take(ordering, &next.papers, Step::Submit);
-            return standing(operator, &next.node, told(operator, DELIVERING, taking).await, args);
+            return standing(operator, &next.node, told(operator, DELIVERING, taking).await, kind);
         }
     };
     let has_signed = pending.signers.contains(&own);
@@ -105,11 +105,11 @@ pub(super) async fn join(
     }
     sign_sequel(operator, &next.roster, lines, kind).await?;
     let taking = step::take(ordering, &next.papers, Step::Approve(pending, Box::new(review)));
-    standing(operator, &next.node, told(operator, DELIVERING, taking).await, args)
+    standing(operator, &next.node, told(operator, DELIVERING, taking).await, kind)
 }
 
-fn consenting<'a>(operator: &'a Operator, args: &ClusterRenew) -> Ordering<'a> {
-    let mut consent = RosterConsent::default();
+pub(super) fn consenting<'a>(operator: &'a Operator, args: &ClusterRenew) -> Ordering<'a> {
+    let mut consent = args.consent;
     consent.accept_no_spare = args.accept_no_spare;
     ordering(operator).consent(consent)
 }
@@ -236,7 +236,7 @@ fn refuse_stuck(sequel: &Sequel, args: &ClusterRenew) -> Result<(), Failure> {
         )
     } else if !sequel.immovable.is_empty() && !args.replacing {
         (&sequel.immovable, "would lose the node's share for good")
-    } else if sequel.is_interrupted {
+    } else if sequel.is_interrupted && !args.consent.accept_lost_keys {
         // The roster would go ahead, and the moves of the unread keys would not.
         let text = format!(
             "nothing is signed, since not every key could be read; run this command again:\n{}",

@@ -83,7 +83,7 @@ pub(crate) struct ClusterReplace {
 
 impl ClusterReplace {
     pub(crate) fn is_guided(&self) -> bool {
-        self.node.is_none() && self.out.roster_out.is_none() && !self.losing.accept_lost_keys
+        self.node.is_none() && self.out.roster_out.is_none()
     }
 }
 
@@ -92,7 +92,7 @@ impl ClusterReplace {
 /// # Errors
 /// As [`add`].
 pub(crate) async fn replace(cx: &Context, args: &ClusterReplace) -> Result<RosterReport, Failure> {
-    let missing = || Failure::usage("--roster-out and --accept-lost-keys need --node-file");
+    let missing = || Failure::usage("--roster-out needs --node-file");
     let node = args.node.as_ref().ok_or_else(missing)?;
     protect_input(Some(&node.node_file), args.out.roster_out.as_deref())?;
     change(cx, &args.out, false, |next| {
