@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
+import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -16,6 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, load_pem_priv
 
 from harness import BIN, Cluster, eventually, run
 from postgres import PASSWORD, Postgres
+from stall import overtaken
 from test_authority import Authority, import_key, number, openssl, workplace
 
 __all__ = ["workplace"]
@@ -142,23 +145,33 @@ def test_unfinished_copy_of_records_is_refused(cluster: Cluster) -> None:
             ca(line)
 
 
-@pytest.mark.parametrize("rival", [None, "revoke 0A --unrecorded", "crl --issuer root.pem --out root.crl"])
-def test_list_that_lost_its_lock_replaces_nothing(
-    cluster: Cluster, postgres: Postgres, monkeypatch: pytest.MonkeyPatch, rival: str | None
-) -> None:
+def authority_in_database(
+    cluster: Cluster, postgres: Postgres, monkeypatch: pytest.MonkeyPatch
+) -> tuple[Authority, str]:
     database = postgres.create_database()
     monkeypatch.setenv("QUORATE_CA_RECORDS", postgres.url(database))
     monkeypatch.setenv("QUORATE_STORE_KEY", cluster.create_key("wrap"))
     run(BIN / "quorate-gateway", "store", "create", postgres.url(database), "--home", cluster.home)
-    ca = new_authority(cluster)
+    return new_authority(cluster), database
+
+
+def end_turn(postgres: Postgres, database: str) -> None:
+    ending = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'"
+    assert postgres.sql(database, ending) == "t\n"
+
+
+@pytest.mark.parametrize("rival", [None, "revoke 0A --unrecorded", "crl --issuer root.pem --out root.crl"])
+def test_list_that_lost_its_lock_replaces_nothing(
+    cluster: Cluster, postgres: Postgres, monkeypatch: pytest.MonkeyPatch, rival: str | None
+) -> None:
+    ca, database = authority_in_database(cluster, postgres, monkeypatch)
     ca("crl --issuer root.pem --out root.crl")
     # The command waits at this pipe once it has read the records.
     os.mkfifo("pipe")
     with ThreadPoolExecutor(1) as pool:
         slow = pool.submit(attempt, ca, "crl --issuer root.pem --previous pipe --out root.crl")
         with open(eventually(lambda: os.open("pipe", os.O_WRONLY | os.O_NONBLOCK)), "wb") as pipe:
-            ending = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'"
-            assert postgres.sql(database, ending) == "t\n"
+            end_turn(postgres, database)
             if rival:
                 ca(rival)
             published = Path("root.crl").read_bytes()
@@ -166,6 +179,49 @@ def test_list_that_lost_its_lock_replaces_nothing(
         code, message = slow.result()
     is_kept = Path("root.crl").read_bytes() == published
     assert (code != 0, "run this one again" in message, is_kept) == (bool(rival),) * 3, message
+
+
+def test_list_that_stalls_at_its_rename_replaces_nothing(
+    cluster: Cluster, postgres: Postgres, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ca, database = authority_in_database(cluster, postgres, monkeypatch)
+    line = "crl --issuer root.pem --out root.crl"
+    command = (BIN / "quorate", "--home", cluster.home, "ca", *line.split(), "--key", ca.key)
+    with overtaken("root.crl", "run this one again", *command):
+        end_turn(postgres, database)
+        ca("revoke 0A --unrecorded")
+        ca(line)
+    assert serials(x509.load_pem_x509_crl(Path("root.crl").read_bytes())) == {10}
+
+
+def test_list_waits_for_a_stalled_copy_in_place(cluster: Cluster) -> None:
+    ca, line, file = new_authority(cluster), "crl --issuer root.pem --out root.crl", Path("root.crl")
+    ca(line)
+    # No rename replaces a file with a second name.
+    os.link(file, "published.crl")
+    older, waiter = file.read_bytes(), re.compile(rf"-> FLOCK .*:{file.stat().st_ino} ")
+    with ThreadPoolExecutor(1) as pool, file.open("rb") as stalled:
+        fcntl.flock(stalled, fcntl.LOCK_EX)
+        newer = pool.submit(ca, line)
+        eventually(lambda: waiter.search(Path("/proc/locks").read_text()) is not None)
+        assert file.read_bytes() == older
+    newer.result()
+    assert Path("published.crl").read_bytes() != older
+
+
+def test_lists_that_wait_their_turn_share_a_file(cluster: Cluster) -> None:
+    ca = new_authority(cluster)
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(ca, ["crl --issuer root.pem --out root.crl"] * 3))
+    last = x509.load_pem_x509_crl(Path("root.crl").read_bytes())
+    assert number(last) == ca.listing()["last_list"]["number"]
+
+
+def test_folder_warns_of_a_store_key(cluster: Cluster) -> None:
+    warning = "--store-key has no effect on the folder"
+    assert warning in attempt(new_authority(cluster), "list --store-key unused")[1]
+    create = (BIN / "quorate-gateway", "store", "create", "new", "--store-key=unused", "--home", cluster.home)
+    assert warning in run(*create).stderr.decode()
 
 
 def test_records_move_to_a_database_that_issuers_share(

@@ -14,6 +14,7 @@ import requests
 
 from harness import BIN, Argument, Cluster, Launcher, eventually, free_port, program, run
 from postgres import Postgres, running_postgres
+from stall import overtaken
 from transit_client import TOKEN, Transit, start_gateway
 
 
@@ -122,6 +123,18 @@ def test_marker_of_a_misread_url_still_counts(launch: Launcher, postgres: Postgr
     marker.write_text(json.dumps({"format": 1, "place": place, "id": "0" * 32, "revision": 1}))
     url = postgres.url(database).replace(f":{postgres.port}/", f":{unused}/") + f"&port={postgres.port}"
     assert "has lost its store" in start(launch, url, key).request("GET", "/kv/a").text
+
+
+def test_stalled_copy_replaces_no_newer_one(
+    cluster: Cluster, launch: Launcher, postgres: Postgres, key: str
+) -> None:
+    url, backup = postgres.url(postgres.create_database()), launch.path / "backup"
+    transit = start(launch, url, key)
+    transit.write("/kv/a", value="old")
+    copy = (BIN / "quorate-gateway", "store", "copy", url, "--to", backup, "--store-key", key)
+    with overtaken(backup, "is newer than the store", *copy, "--home", cluster.home):
+        transit.write("/kv/a", value="new")
+        run(*copy, "--home", cluster.home)
 
 
 @pytest.mark.large

@@ -42,7 +42,13 @@ pub(crate) fn run(settings: Settings, client: &ClientSettings) -> Result<(), Sta
         Command::Create { store } => vec![store],
         Command::Copy { from, to } => from.iter().chain([to]).collect(),
     };
-    for warning in locations.into_iter().flat_map(Location::warnings) {
+    let mut warnings: Vec<_> = locations.into_iter().flat_map(Location::warnings).collect();
+    if let (Command::Create { store }, Some(_)) = (&settings.command, &settings.store_key)
+        && store.path().is_some()
+    {
+        warnings.push(format!("--store-key has no effect on the folder {store}"));
+    }
+    for warning in warnings {
         // A closed stderr must not stop a backup.
         let _ = writeln!(io::stderr(), "warning: {warning}");
     }

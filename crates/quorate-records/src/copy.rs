@@ -15,6 +15,7 @@ use crate::{
 use file::{Reader, Writer};
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
+    fmt,
     fs::{self, File},
     path::Path,
 };
@@ -216,22 +217,8 @@ impl Source {
 
 impl Target {
     async fn open(location: &Location, head: &Head, revision: u64) -> Result<Self, Error> {
-        let taken = |reason| Error::Setting(format!("{location} {reason}: name a new place"));
         match Backend::new(location)? {
             Backend::Folder(Folder(path)) if !is_folder(&path) => {
-                // A daily job must not replace the last good copy after a loss.
-                if path.exists() {
-                    match Reader::open(&path) {
-                        Ok((_, old, _)) if old.id != head.id => {
-                            return Err(taken("is a copy of another store"));
-                        }
-                        Ok((.., old)) if old > revision => {
-                            return Err(taken("is newer than the store"));
-                        }
-                        Ok(_) => {}
-                        Err(_) => return Err(taken("exists, and is no copy of a store")),
-                    }
-                }
                 Ok(Self::File(Box::new(Writer::create(&path, head, revision)?)))
             }
             Backend::Folder(folder) => {
@@ -239,7 +226,7 @@ impl Target {
                 let _lock = folder.lock(TURN_WAIT).await?;
                 let mut entries = fs::read_dir(&folder.0).map_err(|e| Error::io(&folder.0, &e))?;
                 if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")) {
-                    return Err(taken("is a folder that is not empty"));
+                    return Err(taken(location, "is a folder that is not empty"));
                 }
                 let mut partial = head.clone();
                 partial.is_partial = true;
@@ -249,7 +236,7 @@ impl Target {
             Backend::Database(database) => {
                 let mut connection = Box::new(database.connect().await?);
                 if !connection.begin_creation().await? {
-                    return Err(taken("has a store"));
+                    return Err(taken(location, "has a store"));
                 }
                 Ok(Self::Database { connection, page: Vec::new() })
             }
@@ -316,6 +303,10 @@ fn refuse_fewer(old: &Copied, new: &Copied, file: &Location) -> Result<(), Error
         }
     }
     Ok(())
+}
+
+fn taken(place: impl fmt::Display, reason: &str) -> Error {
+    Error::Setting(format!("{place} {reason}: name a new place"))
 }
 
 fn is_folder(path: &Path) -> bool {

@@ -38,6 +38,8 @@ enum Place {
         partial: Partial,
         path: PathBuf,
         old: Option<Box<Metadata>>,
+        /// Whether other commands may replace the file at the same time.
+        is_contended: bool,
     },
 }
 
@@ -70,7 +72,8 @@ impl Destination {
         let mode = if content == Content::Secret { 0o600 } else { 0o666 };
         let (file, partial) = Partial::create(&path, mode)?;
         let old = old.map(Box::new);
-        Ok(Self { file, place: Place::File { partial, path, old }, terminal: None })
+        let place = Place::File { partial, path, old, is_contended: false };
+        Ok(Self { file, place, terminal: None })
     }
 
     /// Commits the output: syncs a file and gives it its final name.
@@ -78,15 +81,35 @@ impl Destination {
     /// # Errors
     /// Fails on an I/O error.
     pub fn keep(mut self) -> Result<(), Failure> {
-        let Place::File { partial, path, old } = self.place else {
+        let Place::File { partial, path, old, is_contended } = self.place else {
             return self.file.flush().map_err(|e| Failure::io("output", &e));
         };
         let inherited = old.map_or(Ok(()), |old| target::inherit(&self.file, &old));
         // Sync before the rename, so that a crash cannot leave the name on incomplete data.
         inherited
             .and_then(|()| self.file.sync_all())
-            .and_then(|()| partial.put(&path))
+            .and_then(|()| partial.replace(&path, is_contended))
             .map_err(|e| Failure::io(path.display(), &e))
+    }
+
+    /// Begins a file again, whose temporary file may be gone: its writers remove those of their
+    /// [`rivals`](Self::rivals).
+    pub(crate) fn contend(&mut self, content: Content) -> Result<(), Failure> {
+        if let Place::File { path, .. } = &self.place {
+            *self = Self::open_path(path, content).map_err(|e| Failure::io(path.display(), &e))?;
+        }
+        if let Place::File { is_contended, .. } = &mut self.place {
+            *is_contended = true;
+        }
+        Ok(())
+    }
+
+    /// Returns the temporary files with which other commands would replace the same file.
+    pub(crate) fn rivals(&self) -> Vec<PathBuf> {
+        match &self.place {
+            Place::File { partial, .. } => partial.rivals(),
+            Place::Stream => Vec::new(),
+        }
     }
 
     fn write_text(&mut self, bytes: &[u8]) -> io::Result<usize> {

@@ -1,7 +1,9 @@
 //! Temporary files and directories, which are removed if the command fails or a signal ends it.
 
 use quorate_client::file::target;
+use rustix::fs::{FlockOperation, flock};
 use std::{
+    ffi::OsStr,
     fs::{self, File, OpenOptions},
     io,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
@@ -50,14 +52,35 @@ impl Partial {
         }
     }
 
+    /// Returns the other temporary files of the same target, as far as its folder can be listed.
+    pub(super) fn rivals(&self) -> Vec<PathBuf> {
+        fn stem(name: &OsStr) -> Option<&[u8]> {
+            let (stem, digits) = name.as_encoded_bytes().split_last_chunk::<16>()?;
+            digits.iter().all(u8::is_ascii_hexdigit).then_some(stem)
+        }
+        let own = self.0.file_name().unwrap_or_default();
+        let entries = fs::read_dir(self.0.with_file_name(".")).into_iter().flatten().flatten();
+        let names = entries.map(|entry| entry.file_name());
+        let others = names.filter(|name| name != own && stem(name) == stem(own));
+        others.map(|name| self.0.with_file_name(name)).collect()
+    }
+
     /// Moves the complete file to `target`.
     ///
     /// # Errors
     /// Fails on an I/O error.
     pub fn put(self, target: &Path) -> io::Result<()> {
+        self.replace(target, false)
+    }
+
+    /// As [`Self::put`]. If the target `is_contended`, copies over it take turns, because the removal
+    /// of its temporary file does not stop a copy that has begun.
+    pub(super) fn replace(self, target: &Path, is_contended: bool) -> io::Result<()> {
         if target::rename(&self.0, target)? {
             return Ok(());
         }
+        let turn = is_contended.then(|| OpenOptions::new().write(true).open(target)).transpose()?;
+        turn.iter().try_for_each(|file| flock(file, FlockOperation::LockExclusive))?;
         // The target cannot be renamed over, so copy. Meanwhile this is the only complete file, and
         // neither a signal nor an error may delete it.
         let path = self.release(target);

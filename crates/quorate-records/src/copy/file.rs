@@ -2,7 +2,7 @@
 //!
 //! The end has a hash of all before it. If the head has a key, the hash's tag follows.
 
-use super::Needs;
+use super::{Needs, taken};
 use crate::{
     error::Error,
     head::{HEAD, Head, Tagger},
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::{
     fs::{self, File},
-    io::{self, BufRead, BufReader, BufWriter, Read, Write},
+    io::{BufRead, BufReader, BufWriter, Read, Write},
     path::{Path, PathBuf},
 };
 
@@ -40,6 +40,9 @@ pub(super) struct Reader {
 pub(super) struct Writer {
     path: PathBuf,
     draft: PathBuf,
+    /// The identifier and the revision of the store.
+    id: String,
+    revision: u64,
     lines: BufWriter<File>,
     hash: Sha256,
 }
@@ -110,15 +113,18 @@ impl Reader {
 
 impl Writer {
     pub(super) fn create(path: &Path, head: &Head, revision: u64) -> Result<Self, Error> {
+        check_target(path, &head.id, revision)?;
         let mut draft = path.as_os_str().to_owned();
         draft.push(format!(".{:08x}.tmp", rand::random::<u32>()));
         let draft = PathBuf::from(draft);
         let file = durable::create(&draft, 0o600).map_err(|error| {
             Error::damaged(path.display(), format!("cannot write into its folder: {error}"))
         })?;
-        let mut this =
-            Self { path: path.to_owned(), draft, lines: BufWriter::new(file), hash: Sha256::new() };
+        let (id, lines, hash) = (head.id.clone(), BufWriter::new(file), Sha256::new());
+        let mut this = Self { path: path.to_owned(), draft, id, revision, lines, hash };
         this.line(&Line::QuorateStoreV1 { head: head.clone(), revision })?;
+        // A newer copy recognizes this draft by that line.
+        this.lines.flush().map_err(|error| Error::io(path, &error))?;
         Ok(this)
     }
 
@@ -131,13 +137,37 @@ impl Writer {
         let hash = self.hash.clone().finalize();
         let tag = tagger.map(|tagger| tagger.tag(HEAD, &hash)).unwrap_or_default();
         self.line(&Line::End(hex::encode([&hash[..], &tag].concat())))?;
-        let mut publish = || -> io::Result<()> {
-            self.lines.flush()?;
-            self.lines.get_ref().sync_all()?;
-            fs::rename(&self.draft, &self.path)?;
-            durable::sync_name(&self.path)
-        };
-        publish().map_err(|error| Error::io(&self.path, &error))
+        let flushed = self.lines.flush().and_then(|()| self.lines.get_ref().sync_all());
+        flushed.map_err(|error| Error::io(&self.path, &error))?;
+        self.remove_older_drafts();
+        let check = || check_target(&self.path, &self.id, self.revision);
+        check()?;
+        let published =
+            fs::rename(&self.draft, &self.path).and_then(|()| durable::sync_name(&self.path));
+        // If a newer copy has removed this draft, the check says so.
+        published.or_else(|error| check().and(Err(Error::io(&self.path, &error))))
+    }
+
+    /// Makes the rename of an older copy fail, which may be stalled just after its last check.
+    fn remove_older_drafts(&self) {
+        let entries = fs::read_dir(self.path.with_file_name(".")).into_iter().flatten().flatten();
+        for draft in entries.map(|entry| self.path.with_file_name(entry.file_name())) {
+            let is_older = |(_, head, revision): (Reader, Head, u64)| {
+                head.id == self.id && revision < self.revision
+            };
+            if self.is_draft(&draft) && Reader::open(&draft).is_ok_and(is_older) {
+                let _ = fs::remove_file(draft);
+            }
+        }
+    }
+
+    /// Returns whether a file has the name of a draft for the same target.
+    fn is_draft(&self, file: &Path) -> bool {
+        let [own, name] =
+            [&*self.path, file].map(|path| path.file_name().unwrap_or_default().as_encoded_bytes());
+        let rest = name.strip_prefix(own).and_then(|rest| rest.strip_prefix(b"."));
+        let digits = rest.and_then(|rest| rest.strip_suffix(b".tmp"));
+        digits.is_some_and(|digits| digits.len() == 8 && digits.iter().all(u8::is_ascii_hexdigit))
     }
 
     fn line(&mut self, line: &Line) -> Result<(), Error> {
@@ -152,6 +182,17 @@ impl Drop for Writer {
         // After the rename there is no such file.
         let _ = fs::remove_file(&self.draft);
     }
+}
+
+/// Keeps a daily job from replacing the last good copy after a loss, or a newer one.
+fn check_target(path: &Path, id: &str, revision: u64) -> Result<(), Error> {
+    let reason = match path.exists().then(|| Reader::open(path)) {
+        Some(Ok((_, old, _))) if old.id != id => "is a copy of another store",
+        Some(Ok((.., old))) if old > revision => "is newer than the store",
+        Some(Err(_)) => "exists, and is no copy of a store",
+        Some(Ok(_)) | None => return Ok(()),
+    };
+    Err(taken(path.display(), reason))
 }
 
 fn hash_line(hash: &mut Sha256, text: &[u8]) {

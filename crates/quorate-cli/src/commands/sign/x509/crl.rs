@@ -8,7 +8,7 @@ use crate::{
     context::Context,
     error::Failure,
     io::{
-        destination::{is_terminal, protect_input, replaced_file},
+        destination::{Content, is_terminal, protect_input, replaced_file},
         output::Output,
     },
     render,
@@ -20,7 +20,10 @@ use quorate_client::{
     x509::{Authority, MAX_BUNDLE, MAX_LIST, RevocationList, Scope},
 };
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 #[derive(Debug, Clone, Args)]
 pub struct CaCrl {
@@ -55,9 +58,8 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
         return Err(Failure::usage("--der is binary: use --out FILE, and no --output json"));
     }
     let authority = read(Some(&args.issuer), MAX_BUNDLE, Authority::parse)?;
-    let signer = Signer::open(cx, &args.signing).await?;
-    let Signer { client, key, context, .. } = &signer;
-    let records = Records::find(cx, &args.place, client, key)?;
+    let mut signer = Signer::open(cx, &args.signing).await?;
+    let records = Records::find(cx, &args.place, &signer.client, &signer.key)?;
     // A list from the wrong machine would make every revoked certificate valid again.
     if !records.are_established().await? && !args.first && earlier_files(args).is_empty() {
         return Err(Failure::usage(format!(
@@ -66,6 +68,8 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
         )));
     }
     let _turn = records.take_turn().await?;
+    signer.output.contend(Content::Public)?;
+    let Signer { client, key, context, output } = &signer;
     let mut revocations = records.revocations().await?;
     let recorded = records.last_list().await?;
     let last = recorded.unwrap_or_default();
@@ -95,19 +99,25 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     // A crash before this leaves a list that nobody has, and one after it a gap in the numbers.
     let next_update = at.plus(u64::from(args.days) * Millis::DAY);
     let new = LastList { number, at, next_update };
+    let rivals = output.rivals();
     records.note_list(new, recorded, &revocations).await?;
+    // No transaction spans the records and the output. A command that has noted an earlier list may
+    // be stalled just before its rename, which fails once its temporary file is gone.
+    for rival in rivals {
+        let _ = fs::remove_file(rival);
+    }
     if output_state() != replaced {
         return Err(overtaken("the file of --out"));
     }
-    if args.der {
-        signer.write_bytes(document.der())?;
+    let written = if args.der {
+        signer.write_bytes(document.der())
     } else {
         let revoked = list.revoked.len();
         let facts = json!({ "number": number, "revoked": revoked, "next_update": next_update.0 });
-        signer.write(cx, &document, facts)?;
-    }
-    // No transaction spans the records and the output, so a list may still have come in between.
-    if records.last_list().await? == Some(new) { Ok(()) } else { Err(overtaken(&records)) }
+        signer.write(cx, &document, facts)
+    };
+    // Nothing takes back a list that has gone to a stream.
+    if records.last_list().await? == Some(new) { written } else { Err(overtaken(&records)) }
 }
 
 /// Returns `--previous`, and the file that the new list replaces.

@@ -104,6 +104,9 @@ impl Records {
             eprintln!("warning: {warning}");
         }
         let store = if location.path().is_some() {
+            if place.store_key.is_some() {
+                eprintln!("warning: --store-key has no effect on the folder {location}");
+            }
             // Folders of earlier releases have no head. A loss shows when a list is signed.
             Store::new(location, Missing::Ignore, None, None)
         } else {
