@@ -171,11 +171,19 @@ def test_kv_warns_until_it_has_version_2(launch: Launcher, key: str) -> None:
         ("GET", "/kv/data/a"),
         ("DELETE", "/kv/metadata/a"),
         ("PUT", "/kv/destroy/a", {"versions": [1]}),
-        ("DELETE", "/kv/destroy/a"),
-        ("DELETE", "/kv/data/a"),
+        ("PUT", "/kv/metadata/a", {"cas_required": True}),
     ):
         assert "shape of key/value version 2" in transit.request(*call).json()["warnings"][0]
     eventually(lambda: "shape of key/value version 2" in transit.server.log())
+    # A program for version 1 may use these names too, and gets what it asks for.
+    for call in (
+        *(("DELETE", f"/kv/{folder}/a") for folder in ("destroy", "metadata", "data", "metadata")),
+        ("PUT", "/kv/data/b", {"data": {"a": "b"}}),
+        ("PUT", "/kv/config", {"max_versions": 3}),
+        ("PUT", "/kv/delete/c", {"versions": [1]}),
+        *(("DELETE", f"/kv/{path}") for path in ("data/b", "config", "delete/c")),
+    ):
+        assert transit.request(*call).status_code == 204, call
     assert transit.request("PUT", "/kv/data/a=b", {"data": "plain"}).status_code == 204
     assert "move its secrets" in transit.request("PUT", "/sys/mounts/kv", {"type": "kv-v2"}).text
     assert transit.request("DELETE", "/kv/data/a=b").status_code == 204

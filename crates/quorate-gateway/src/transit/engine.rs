@@ -109,7 +109,7 @@ impl Engine {
             let old_key = self.old_keys.get(entry.key.name()).filter(|_| !entry.is_oaep());
             warning = ignored::warning(route, call.fields, entry.is_oaep() || old_key.is_some());
             if let Some(overlap) = old_key.and_then(|old_key| old_key.overlap(&entry.key)) {
-                reply.warn(&overlap);
+                reply.remark(&overlap);
             }
         }
         if let Some(warning) = warning {

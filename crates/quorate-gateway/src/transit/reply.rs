@@ -91,6 +91,13 @@ impl Reply {
         }
     }
 
+    /// Adds a warning unless that would change the status, which callers may compare with Vault's.
+    pub(super) fn remark(&mut self, text: &str) {
+        if self.status != StatusCode::NO_CONTENT {
+            self.warn(text);
+        }
+    }
+
     /// Sets a field of the envelope.
     pub(super) fn with(mut self, field: &str, value: Value) -> Self {
         self.body.0[field] = value;

@@ -12,12 +12,13 @@ use crate::{
 };
 use quorate_host::sync;
 use quorate_records::Change;
+use serde_json::Value;
 use std::time::Instant;
 
 impl SecretRequest<'_> {
     pub(super) async fn perform_plain(&self) -> Result<Reply, Failure> {
         let (store, path) = (&self.secrets.store, &*self.target.path);
-        let (change, is_misdirected) = match self.target.verb {
+        let (change, is_misdirected, reply) = match self.target.verb {
             Verb::List => {
                 return Ok(self.warn_if(self.is_misdirected(None), self.list(path).await?));
             }
@@ -32,14 +33,18 @@ impl SecretRequest<'_> {
                     self.secrets.make_room().await?;
                 }
                 let change = Change::put(name, self.seal(path, &self.body).await?);
-                (change, self.is_misdirected(Some(&self.body)))
+                let is_misdirected = self.is_misdirected(Some(&self.body));
+                (change, is_misdirected, self.acknowledgement(is_misdirected).await?)
             }
             verb @ (Verb::Read | Verb::Delete) => {
                 let name = self.name(path)?;
                 let Some(ciphertext) = store.get(&name).await? else {
-                    let reply =
-                        if verb == Verb::Read { Reply::nothing() } else { Reply::no_content() };
-                    return Ok(self.warn_if(self.is_misdirected(None), reply));
+                    let is_misdirected = self.is_misdirected(None);
+                    let reply = match verb {
+                        Verb::Read => Reply::nothing(),
+                        _ => self.acknowledgement(is_misdirected).await?,
+                    };
+                    return Ok(self.warn_if(is_misdirected, reply));
                 };
                 // Only a caller whom the nodes let read a secret may delete it.
                 let secret = Document::parse(&self.open(path, &ciphertext).await?);
@@ -47,12 +52,25 @@ impl SecretRequest<'_> {
                 if verb == Verb::Read {
                     return Ok(self.warn_if(is_misdirected, Reply::secret(secret?)));
                 }
-                (Change::remove(name), is_misdirected)
+                (Change::remove(name), is_misdirected, Reply::no_content())
             }
         };
         self.secrets.turn(&self.target.mount).await?.commit(&[change]).await?;
-        // Like Vault, answer a write or a deletion with 204 and no body.
-        Ok(self.warn_if(is_misdirected, Reply::no_content()))
+        Ok(self.warn_if(is_misdirected, reply))
+    }
+
+    /// Returns the reply to a write or a deletion. Like Vault's, it is 204 without a body. Only where
+    /// that would be a false success, it is 200, and so has room for the warning.
+    async fn acknowledgement(&self, is_misdirected: bool) -> Result<Reply, Failure> {
+        let is_unheeded = match self.target.path.split_once('/').filter(|_| is_misdirected) {
+            Some(("data", _)) => self.body.get("options").is_some_and(Document::is_object),
+            // The request is about a secret that stays as it is.
+            Some((_, meant)) => {
+                self.secrets.store.get(&self.name(&format!("data/{meant}"))?).await?.is_some()
+            }
+            None => false,
+        };
+        Ok(if is_unheeded { Reply::data(Value::Null) } else { Reply::no_content() })
     }
 
     /// Returns whether the request has the shape of version 2. A folder may be named like one of its
@@ -77,7 +95,7 @@ impl SecretRequest<'_> {
     /// Vault's Go client would take it for a secret.
     fn warn_if(&self, is_misdirected: bool, mut reply: Reply) -> Reply {
         if is_misdirected {
-            reply.warn(MISDIRECTED);
+            reply.remark(MISDIRECTED);
             let mut warned = sync::lock(&self.secrets.warned);
             if warned.is_none_or(|at| at.elapsed() >= VERSION_WARNING) {
                 *warned = Some(Instant::now());
