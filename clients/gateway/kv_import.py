@@ -24,6 +24,10 @@ class Number(NamedTuple):
     text: str
 
 
+def parse_int(text: str) -> int | Number:
+    return Number(text) if text == "-0" else int(text)
+
+
 def dump(value: Any) -> str:
     if isinstance(value, dict):
         return "{" + ",".join(f"{json.dumps(name)}:{dump(value[name])}" for name in sorted(value)) + "}"
@@ -57,7 +61,7 @@ class Mount:
     def request(self, method: str, target: str, body: Any = None) -> Any:
         self.connection.request(method, f"/v1/{target}", body and dump(body).encode(), self.headers)
         response = self.connection.getresponse()
-        answer = json.loads(response.read() or "{}", parse_float=Number)
+        answer = json.loads(response.read() or "{}", parse_float=Number, parse_int=parse_int)
         is_absent = method == "GET" and response.status == 404 and not answer.get("errors")
         if response.status >= 300 and not is_absent:
             server = f"{self.connection.host}:{self.connection.port}"

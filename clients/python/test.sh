@@ -26,9 +26,11 @@ if [ $# -gt 0 ]; then
     exit
 fi
 
-sources=(--no-cache --config pyproject.toml . ../grpcio ../../tests/{book,api,compat,distance,life,mutants,tiers})
+sources=(--no-cache --config pyproject.toml . ../gateway ../grpcio ../../tests/{book,api,compat,distance,life,mutants,tiers})
 ruff check "${sources[@]}"
 ruff format --check "${sources[@]}"
+# The gateways' scripts import PyKMIP and generated stubs, which have no types here. Their folder `grpc` is no package.
+mypy --cache-dir "$work/mypy-gateway" --ignore-missing-imports --no-namespace-packages ../gateway
 
 # The tests with a real cluster often wait, so the others run beside them.
 real=(tests/test_{cluster,fallback,native,oaep_cluster,processes}.py) status=0

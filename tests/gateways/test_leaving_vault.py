@@ -161,7 +161,7 @@ def test_copy_names_what_it_leaves_behind(cluster: Cluster, launch: Launcher, va
         return result.stderr.decode()
 
     vault.write("/sys/mounts/kv", type="kv")
-    exact = '{"n":[1.10,123456789012345678901234567890]}'
+    exact = '{"n":[1.10,-0,123456789012345678901234567890]}'
     assert vault.request("PUT", "/kv/a/exact", exact).ok
     vault.write("/kv/large", a="b" * 70_000)
     vault.write("/kv/changed", a="old")
