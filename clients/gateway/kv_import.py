@@ -13,6 +13,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
+# The versions that a server keeps unless a limit is set.
+DEFAULT_VERSIONS = 10
+
 
 class CopyError(Exception):
     pass
@@ -99,7 +102,7 @@ def copy_plain(old: Mount, new: Mount, path: str) -> None:
         raise CopyError("it differs at the gateway: delete it there to copy it again")
 
 
-def copy_versions(old: Mount, new: Mount, path: str, drop_deleted: bool) -> None:
+def copy_versions(old: Mount, new: Mount, path: str, mounts_limit: int, drop_deleted: bool) -> None:
     metadata = old.read(f"metadata/{path}")
     if metadata is None:
         raise CopyError("it was deleted during the copy")
@@ -114,13 +117,20 @@ def copy_versions(old: Mount, new: Mount, path: str, drop_deleted: bool) -> None
     if copied > metadata["current_version"]:
         raise CopyError("the gateway has newer versions")
     compare(new, path, values, copied)
-    # A limit that was lowered has not yet dropped the versions beyond it.
-    if copied < metadata["current_version"]:
-        new.write(f"metadata/{path}", {"max_versions": len(metadata["versions"])})
-    for number in range(copied + 1, metadata["current_version"] + 1):
-        # An empty value takes the number of a version that is gone.
-        new.write(f"data/{path}", {"data": values.get(number) or {}, "options": {"cas": number - 1}})
+    # The settings come first, and the limit is only ever raised, so a kill costs no later version.
     copy_settings(metadata, new, f"metadata/{path}")
+    # A limit that was lowered has not yet dropped the versions beyond it.
+    limit = max(metadata["max_versions"], mounts_limit) or DEFAULT_VERSIONS
+    exceeds_limit = len(metadata["versions"]) > limit
+    try:
+        if exceeds_limit:
+            new.write(f"metadata/{path}", {"max_versions": len(metadata["versions"])})
+        for number in range(copied + 1, metadata["current_version"] + 1):
+            # An empty value takes the number of a version that is gone.
+            new.write(f"data/{path}", {"data": values.get(number) or {}, "options": {"cas": number - 1}})
+    finally:
+        if exceeds_limit:
+            new.write(f"metadata/{path}", {"max_versions": metadata["max_versions"]})
     for number in map(int, new.read(f"metadata/{path}")["versions"]):
         if values.get(number) is None and (value := new.value(path, number)) is not None:
             # Only a placeholder is destroyed. Anything else can still be undeleted.
@@ -149,14 +159,15 @@ def main() -> int:
     old, new = Mount(options.old, options.old_token, options.namespace), Mount(options.new, options.new_token)
     if old.has_versions != new.has_versions:
         raise CopyError("one mount has version 1, and the other version 2")
-    if old.has_versions:
-        copy_settings(old.read("config"), new, "config")
+    config = old.read("config") if old.has_versions else {}
+    if config:
+        copy_settings(config, new, "config")
     paths = list(old.paths())
     failures = dict.fromkeys(set(new.paths()).difference(paths), "only the gateway has it")
     for path in paths:
         try:
             if old.has_versions:
-                copy_versions(old, new, path, options.drop_deleted)
+                copy_versions(old, new, path, config["max_versions"], options.drop_deleted)
             else:
                 copy_plain(old, new, path)
         except CopyError as error:

@@ -75,6 +75,8 @@ def follow_guide(launch: Launcher, old: Transit) -> Transit:
     changes |= {
         "https://vault.example.org:8200": old.url,
         "create secrets": "create from-kv",
+        "grant secrets": "grant from-kv",
+        "~/.quorate": str(launch.cluster.home),
         "-key secrets": "-key from-kv",
     }
     # The application keeps its token.
@@ -84,6 +86,7 @@ def follow_guide(launch: Launcher, old: Transit) -> Transit:
     assert "1 of 1 secrets" in copied and plaintext == SECRET and f'{{key="{KEY}"}} 2\n' in metrics
     assert "transit.old-key" in uses and "billing" in uses and "mover" in uses
     assert manual.gateway and "rewrap by version" not in manual.gateway.log()
+    assert b"transit.token" in launch.cluster.operator("key", "access", "from-kv")
     return Transit(manual.gateway)
 
 
@@ -148,6 +151,60 @@ def test_pkcs1v15_ciphertexts_move(cluster: Cluster, launch: Launcher, vault: Tr
     items += [{"ciphertext": vault.write(f"rewrap/{key}", ciphertext=old, **paddings)["ciphertext"]}]
     rows = gateway.write(f"decrypt/{key}", batch_input=items)["batch_results"]
     assert [row["plaintext"] for row in rows] == [SECRET] * 3
+
+
+@pytest.mark.parametrize("has_mandate", [False, True])
+def test_second_mount_moves(cluster: Cluster, launch: Launcher, vault: Transit, has_mandate: bool) -> None:
+    key, token = cluster.create_key("wrap"), write_secret(launch.path / "old", TOKEN)
+    mount, options = f"pii-{key}", (f"--mount=pii-{key}", f"--old-key={key}")
+    vault.write(f"/sys/mounts/{mount}", type="transit")
+    old = vault.write(f"/{mount}/encrypt/{key}", plaintext=SECRET)["ciphertext"]
+    if has_mandate:
+        prefix = cluster.give_mandate()
+        options = (f"--key-prefix={prefix}", f"--old-key={prefix}{mount}.1/{key}.1={mount}/{key}")
+    gateway = start_gateway(launch, f"--old-server={vault.url}", "--old-token-file", token, *options)
+    if has_mandate:
+        gateway.write(f"/sys/mounts/{mount}", type="transit")
+        gateway.write(f"/{mount}/keys/{key}")
+        gateway.write(f"/{mount}/keys/{key}/rotate")
+    new = gateway.write(f"/{mount}/rewrap/{key}", ciphertext=old)["ciphertext"]
+    assert gateway.write(f"/{mount}/decrypt/{key}", ciphertext=new)["plaintext"] == SECRET
+
+
+def test_failed_copy_leaves_the_right_settings(cluster: Cluster, launch: Launcher, vault: Transit) -> None:
+    store = ("--store", launch.path / "store", "--create-store", "--kv-key", cluster.create_key("wrap"))
+    gateway, token = start_gateway(launch, *store), write_secret(launch.path / "token", TOKEN)
+    for server in (vault, gateway):
+        enable_versions(server, "failing")
+    for name, values in {"large": ["b" * 70_000], "lowered": ["b", "b" * 70_000], "small": ["b"]}.items():
+        for value in values:
+            vault.write(f"/failing/data/{name}", data={"a": value})
+        vault.write(f"/failing/metadata/{name}", cas_required=True, custom_metadata={"owner": "ada"})
+    vault.write("/failing/metadata/lowered", max_versions=1)
+
+    def settings(server: Transit, name: str) -> list[object]:
+        metadata = server.request("GET", f"/failing/metadata/{name}").json()["data"]
+        return [
+            metadata[key] for key in ("max_versions", "cas_required", "custom_metadata", "oldest_version")
+        ]
+
+    mounts = (f"{vault.url}/failing", token, f"{gateway.url}/failing", token)
+    for _ in range(2):
+        result = run(sys.executable, ROOT / SCRIPT, *mounts, check=False)
+        assert result.returncode == 1 and b"1 of 3 secrets" in result.stdout
+        assert result.stderr.count(b"the secret has 70008 bytes, and the limit is 65536") == 2
+        for name in ("large", "lowered", "small"):
+            assert settings(gateway, name) == settings(vault, name), name
+
+
+def test_version_1_request_gets_vaults_hint(cluster: Cluster, launch: Launcher, vault: Transit) -> None:
+    store = ("--store", launch.path / "store", "--create-store", "--kv-key", cluster.create_key("wrap"))
+    for server in (vault, start_gateway(launch, *store)):
+        enable_versions(server, "hinting")
+        for method, body in (("GET", None), ("PUT", {"a": "b"})):
+            reply = server.request(method, "/hinting/team/db", body)
+            assert reply.status_code == 404
+            assert reply.json()["warnings"][0].startswith("Invalid path for a versioned K/V secrets engine.")
 
 
 def test_copy_names_what_it_leaves_behind(cluster: Cluster, launch: Launcher, vault: Transit) -> None:

@@ -86,7 +86,7 @@ impl Secrets {
         }
         let count = self.store.names(Kind::Secrets, "").await?.len();
         *sync::lock(&self.count) = Some((Instant::now(), count + 1));
-        if count < MAX_SECRETS { Ok(()) } else { Err(too_large()) }
+        if count < MAX_SECRETS { Ok(()) } else { Err(too_large("the store is full")) }
     }
 }
 
@@ -143,7 +143,10 @@ impl SecretRequest<'_> {
     async fn seal(&self, path: &str, secret: &Document) -> Result<Vec<u8>, Failure> {
         let json = secret.to_bytes();
         if json.len() > MAX_SECRET {
-            return Err(too_large());
+            let size = json.len();
+            return Err(too_large(&format!(
+                "the secret has {size} bytes, and the limit is {MAX_SECRET}"
+            )));
         }
         let Secrets { backend, key: name, .. } = self.secrets;
         let encrypt = || async {
@@ -210,10 +213,10 @@ pub(crate) fn note_needs(
     Ok(())
 }
 
-fn too_large() -> Failure {
+fn too_large(reason: &str) -> Failure {
     Failure::new(
         FailureKind::TooLarge,
-        format!("the engine holds {MAX_SECRETS} secrets of {MAX_SECRET} bytes"),
+        format!("{reason}: the engine holds {MAX_SECRETS} secrets of {MAX_SECRET} bytes"),
     )
 }
 

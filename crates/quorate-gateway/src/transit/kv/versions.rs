@@ -9,7 +9,7 @@ use crate::{
         ignored, now,
         reply::Reply,
         route::{self, Verb},
-        unknown_path, unsupported,
+        unsupported,
     },
 };
 use http::{Method, StatusCode};
@@ -52,7 +52,7 @@ impl SecretRequest<'_> {
             ("subkeys" | "detailed-metadata", _) => {
                 Err(unsupported(format!("{action} is not supported")))
             }
-            _ => Ok(unknown_path()),
+            _ => Ok(unversioned_path()),
         }
     }
 
@@ -265,6 +265,17 @@ impl SecretRequest<'_> {
         turn.commit(&[Change::put(name, history.to_bytes())]).await?;
         Ok(history)
     }
+}
+
+/// Returns the reply to a request for version 1. Clients recognize it by Vault's words, which some
+/// look for among the warnings, and others in the error.
+fn unversioned_path() -> Reply {
+    let hint = "Invalid path for a versioned K/V secrets engine. This mount has version 2: \
+                put data/ or metadata/ before the secret's path, or use the `kv` commands.";
+    Reply::bare(
+        StatusCode::NOT_FOUND,
+        json!({ "errors": ["unsupported path", hint], "warnings": [hint] }),
+    )
 }
 
 /// Clients match on this text.
