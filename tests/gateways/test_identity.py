@@ -46,7 +46,8 @@ def test_unverified_address_logs_nobody_in(launch: Launcher) -> None:
     )
     for role in ("listed", "named"):
         assert logins.login(role).ok and logins.login(role, email_verified="true").ok
-        for flag in (False, "False"):
+        assert logins.login(role, email_verified=1).ok
+        for flag in (False, "False", 0, "0", "no"):
             refused = logins.login(role, email_verified=flag)
             assert not refused.ok and "`email_verified` is false" in refused.text
     assert logins.login("other", email_verified=False).ok

@@ -75,8 +75,8 @@ fn pattern(value: toml::Value) -> Result<String, &'static str> {
 /// Returns whether the claim is an address that the token's own issuer calls unverified, so that its
 /// holder may have typed anybody's (OpenID Connect Core 1.0, §5.1). Many providers omit the flag.
 pub fn is_disowned(claims: &Value, claim: &str) -> bool {
-    matches!(claim, "email" | "/email")
-        && texts(claims, "email_verified").iter().any(|flag| flag.eq_ignore_ascii_case("false"))
+    let is_true = |flag: &String| flag == "1" || flag.eq_ignore_ascii_case("true");
+    matches!(claim, "email" | "/email") && !texts(claims, "email_verified").iter().all(is_true)
 }
 
 /// The reason for refusing such an address.
