@@ -117,6 +117,17 @@ def test_urls_lead_where_they_lead_psql(cluster: Cluster, server: Postgres, coun
     assert count / 4 < reached < count
 
 
+def test_unescaped_passwords_log_in(cluster: Cluster, server: Postgres) -> None:
+    place, tls = f"127.0.0.1:{server.port}", f"sslrootcert={server.authority.path}"
+    server.sql("postgres", "CREATE ROLE raw LOGIN")
+    for password in ("S3cr$e{t?x", "a?b=c", "123?x", "a%1*"):
+        server.sql("postgres", f"ALTER ROLE raw PASSWORD '{password}'")
+        assert "reached" in visit(cluster, f"postgres://raw:{password}@{place}/quorate?{tls}"), password
+    server.sql("postgres", "ALTER ROLE raw PASSWORD 'a@b'")
+    for start in (f"{place}/quorate?", f"{place}?dbname=quorate&"):
+        assert "reached" in visit(cluster, f"postgres://{start}user=raw&password=a@b&{tls}"), start
+
+
 def test_option_without_effect_gets_a_warning(cluster: Cluster, server: Postgres) -> None:
     url = server.url("quorate")
     assert "warning" not in visit(cluster, f"{url}&keepalives_count=3&target_session_attrs=read-write")

@@ -10,8 +10,10 @@ pub(super) struct Options(Vec<(String, Zeroizing<String>)>);
 impl Options {
     pub(super) fn parse(url: &str) -> Result<Self, Error> {
         let rest = url.strip_prefix("postgres://").or_else(|| url.strip_prefix("postgresql://"));
-        let (base, query) = split(rest.ok_or_else(malformed)?, '?');
-        let (login, place) = base.split_once('@').unwrap_or(("", base));
+        let rest = rest.ok_or_else(malformed)?;
+        let (login, rest) =
+            rest.split_once('@').filter(|(login, _)| is_login(login)).unwrap_or(("", rest));
+        let (place, query) = split(rest, '?');
         // With an unescaped `@` in the password, the host's name would begin with the rest of it.
         if place.contains('@') {
             return Err(malformed());
@@ -78,6 +80,16 @@ impl Options {
 /// Returns an error that quotes no part of the URL, since any part may be the password.
 pub(super) fn malformed() -> Error {
     Error::Setting(FORM.into())
+}
+
+/// Returns whether the text before a URL's first `@` is a user and a password. As in libpq, they may
+/// have a `?`, but `HOST:PORT?NAME=VALUE` is an option whose value has the `@`.
+fn is_login(text: &str) -> bool {
+    let Some((servers, query)) = text.split_once('?') else { return true };
+    let is_port = |port: &str| port.is_empty() || decode(port).trim().parse::<u16>().is_ok();
+    let is_server = |server| host_and_port(server).is_some_and(|(_, port)| is_port(port));
+    let is_option = query.contains('=') && servers.split(',').all(is_server);
+    !is_option && !text.contains('/')
 }
 
 fn host_and_port(server: &str) -> Option<(&str, &str)> {
