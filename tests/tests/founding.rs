@@ -6,6 +6,7 @@ mod codes;
 mod dialogue;
 mod faults;
 mod interruptions;
+mod leading;
 mod proxy;
 pub(crate) mod reader;
 mod replacement;

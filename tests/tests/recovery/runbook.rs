@@ -161,9 +161,12 @@ fn hot_snapshots_bring_back_no_revoked_client() {
 
     let mut reader = Reader::new(&mut cluster, &RESCUE);
     // Bob has submitted the revocation. Alice's copy has only her own signature.
-    assert_has(&reader.stop_after("recovery plan offers"), "you signed this withdrawal");
+    let plan = reader.stop_after("recovery plan offers");
+    assert_has(&plan, "you signed this withdrawal");
+    assert!(!plan.contains("the nodes lack it"), "{plan}");
     assert_has(&reader.stop_after("recovery sign"), "withdrawals that the plan lacks");
     let first = reader.stop_after("recovery confirm");
+    assert_has(&first, "the nodes lack it: repeat it");
     assert_has(&first, "for a withdrawal that the nodes lack: files");
     assert!(!first.contains("erases"), "{first}");
     assert_has(&reader.stop_after("recovery confirm"), "withdrawals found since the plan");

@@ -14,7 +14,8 @@ use quorate_recovery::{
     volume::Volume,
 };
 use quorate_types::{
-    Action, Format, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder, invitation::is_code,
+    Action, Format, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder,
+    invitation::{self, is_code},
     owner::OwnerError,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,8 +51,9 @@ pub struct SignOptions {
     pub accept_lost_keys: bool,
     /// Sign although no source has the newest seal.
     pub accept_lost_seal: bool,
-    /// At least 16 digits of each new node's code, as heard from its administrator. Without them, the
-    /// plan's author alone could have the keys dealt to nodes of its own. The author needs none.
+    /// Each new node's code, as heard from its administrator: at least 16 digits of what `prepare` has
+    /// printed, or all that `join` has. Without them, the plan's author alone could have the keys dealt
+    /// to nodes of its own. The author needs none.
     pub node_codes: Vec<String>,
     /// At least 12 digits of the hash of a recovery that this operator has signed as the same roster
     /// version, and that has never had its quorum.
@@ -287,6 +289,7 @@ impl Proposal {
 fn names(heard: &str, code: &Hash) -> bool {
     let digits = heard.replace([' ', '-'], "").to_ascii_lowercase();
     digits.len() >= MIN_CODE && code.to_string().starts_with(&digits)
+        || is_code(heard, &invitation::code(&code.0))
 }
 
 /// Refuses a roster that breaks the owner's rule in its sources, and returns the committees that do.

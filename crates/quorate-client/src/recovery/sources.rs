@@ -15,12 +15,15 @@ use crate::{
         volumes::{DamagedFile, EXTENSION, read_volumes},
     },
 };
+use quorate_board::lasting::Lasting;
 use quorate_host::tree;
 use quorate_recovery::{
-    BackupOrder, Choices, Note, Paper, Remains, SignedBerth, Survey, volume::MAGIC,
+    BackupOrder, Choices, Note, Paper, Parcel, Remains, SealPart, SignedBerth, Survey,
+    volume::MAGIC,
 };
 use quorate_types::{
-    Cluster, CodecError, CoordinatorCard, CoordinatorEntry, NodeIndex, RosterChain, SignedOrder,
+    Cluster, CodecError, CoordinatorCard, CoordinatorEntry, Format, KeyRecord, NodeIndex,
+    RosterChain, SignedOrder,
     armor::{self, ArmoredPart, MAX_TEXT, Title},
 };
 use std::{
@@ -142,6 +145,28 @@ impl Sources {
     #[must_use]
     pub fn partly_signed(&self) -> Vec<PartlySigned> {
         partly_signed::find(&self.cluster(), &self.remains, std::iter::empty())
+    }
+
+    /// Returns whether a folder's plan has all the rosters, seals, orders, keys, backups, restrictions
+    /// and offers of these sources. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`RecoveryError::DamagedPlan`], [`RecoveryError::File`].
+    #[doc(hidden)]
+    pub fn are_in_plan(&self, folder: &Folder) -> Result<bool, RecoveryError> {
+        fn has<F: Format>(plan: &Remains, own: &Remains) -> bool {
+            let planned: BTreeSet<_> = plan.all::<F>().map(|value| value.to_bytes()).collect();
+            own.all::<F>().all(|value| planned.contains(&value.to_bytes()))
+        }
+        let (plan, own) = (&folder.plan_file()?, &self.remains);
+        Ok(has::<RosterChain>(plan, own)
+            && has::<SealPart>(plan, own)
+            && has::<SignedOrder>(plan, own)
+            && has::<KeyRecord>(plan, own)
+            && has::<Paper>(plan, own)
+            && has::<Parcel>(plan, own)
+            && has::<Lasting>(plan, own)
+            && has::<SignedBerth>(plan, own))
     }
 
     /// Verifies the sources, and says what a plan would save. [`super::Proposal`] does that too.

@@ -36,8 +36,8 @@ impl From<RecoveryError> for Failure {
             RecoveryError::Unconfirmed(_) => (
                 code::USAGE,
                 "Nothing is signed. Ask each administrator for the code that `quorate-node recovery \
-                 prepare` has printed, and give them with --node-codes. If a code still differs, the \
-                 plan names a node that is not theirs, or lacks a part of their offer",
+                 prepare` or `join` has printed, and give them with --node-codes. If a code still \
+                 differs, the plan names a node that is not theirs, or lacks a part of their offer",
             ),
             RecoveryError::IncompleteBackup(_) => (
                 code::VERIFICATION,

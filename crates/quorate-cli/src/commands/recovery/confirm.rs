@@ -2,8 +2,8 @@
 
 use super::{
     outlook::{
-        OLD_PIECES, UNPROVEN, damage_line, listed, order_title, partly_signed_lines, reach_line,
-        short, some, strings, title, versions_json, word,
+        OLD_PIECES, UNPROVEN, damage_line, lacking_lines, listed, order_title, reach_line, short,
+        some, strings, title, versions_json, word,
     },
     run::{indices, receiving_line},
     step_line,
@@ -91,7 +91,9 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
         !review.keys.is_empty() || !review.returned.is_empty() || review.restrictions.are_open();
     // Printed even with `--yes`, so that a script's log records what it signed.
     if signs || !args.is_repeated {
-        let lines = [restriction_lines(&review, &operator.cluster()), review_lines(&review)];
+        let before = recovery.plan().survey().cluster();
+        let lines =
+            [restriction_lines(&review, &operator.cluster(), before), review_lines(&review)];
         tell(lines.concat().join("\n"));
     }
     let question =
@@ -112,20 +114,23 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     Ok(ConfirmReport { review, result, roster: operator.cluster().roster().clone(), again })
 }
 
-fn restriction_lines(review: &Review, cluster: &Cluster) -> Vec<String> {
+/// What was waiting is compared with the roster `before` the recovery, for which it was written.
+fn restriction_lines(review: &Review, after: &Cluster, before: &Cluster) -> Vec<String> {
     let (found, mut lines) = (&review.restrictions, Vec::new());
-    for (heading, list) in [
-        (RENEWED, &found.renewed),
-        ("in force before, and DROPPED", &found.dropped),
-        ("given again or dropped by an earlier confirmation", &found.settled),
-        ("ended, since their keys do not come back", &found.lapsed),
+    for (heading, list, cluster) in [
+        (RENEWED, &found.renewed, after),
+        ("in force before, and DROPPED", &found.dropped, after),
+        ("given again or dropped by an earlier confirmation", &found.settled, after),
+        ("ended, since their keys do not come back", &found.lapsed, after),
         (
             "ended by the recovery; give them again with `quorate apply` or `quorate mandate`",
             &found.mandates,
+            after,
         ),
         (
             "waiting or vetoed, and NOT taken over; propose again what you still want",
             &found.stranded,
+            before,
         ),
     ] {
         lines.extend((!list.is_empty()).then(|| format!("{heading}:")));
@@ -154,7 +159,7 @@ fn review_lines(review: &Review) -> Vec<String> {
     lines.extend(listed("withdrawals found since the plan", review.late.iter().map(order_title)));
     let untaken = review.untaken.iter().map(order_title);
     lines.extend(listed("withdrawals that the nodes DO NOT TAKE; order them again", untaken));
-    lines.extend(partly_signed_lines(&review.partly_signed));
+    lines.extend(lacking_lines(&review.partly_signed));
     lines.extend(listed(UNPROVEN, review.unproven.iter().map(order_title)));
     lines.extend(kept_lines(review));
     lines.push(reach_line(review.known_until));

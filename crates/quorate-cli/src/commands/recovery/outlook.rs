@@ -9,7 +9,9 @@ use quorate_client::recovery::{
 };
 use quorate_crypto::PublicKey;
 use quorate_recovery::Rival;
-use quorate_types::{Hash, KeyName, Millis, Order, VerifiedOrder, text::one_line};
+use quorate_types::{
+    Hash, KeyName, Millis, Order, VerifiedOrder, authority::proof::stated_effect, text::one_line,
+};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fmt::Display, path::Path};
 
@@ -70,12 +72,34 @@ fn describe(order: &Order, hash: Hash) -> String {
     format!("{}{key} at {at} ({})", action_name(action), hash.short())
 }
 
+/// Warns of withdrawals before any node was asked about them.
 pub(super) fn partly_signed_lines(orders: &[PartlySigned]) -> Vec<String> {
-    let warning = "WARNING: you signed this withdrawal (or an operator among the sources did), and \
-                   the nodes lack it: repeat it";
-    let line = |found: &PartlySigned| format!("{warning}: {}", describe(&found.order, found.hash));
+    let remedy = "  It may have taken effect, or have been vetoed or given up. `recovery confirm` asks \
+                  the new nodes, and says whether to repeat it";
+    withdrawal_lines(orders, "no source has it with enough signatures", remedy)
+}
+
+/// Warns of withdrawals that contradict what the nodes have signed.
+pub(super) fn lacking_lines(orders: &[PartlySigned]) -> Vec<String> {
     let remedy = "  Repeat it between `recovery run` and `recovery confirm`, which keeps its keys \
-                  disabled. If it was given up, remove its .partial file from withdrawals/ in the home";
+                  disabled. If it was given up or vetoed, remove its .partial file from withdrawals/ \
+                  in the home";
+    withdrawal_lines(orders, "the nodes lack it: repeat it", remedy)
+}
+
+fn withdrawal_lines(orders: &[PartlySigned], finding: &str, remedy: &str) -> Vec<String> {
+    let line = |found: &PartlySigned| {
+        // An order that does not name the value before it counts as giving and as withdrawing.
+        let what = if stated_effect(&found.order).gives {
+            "order, which may withdraw something"
+        } else {
+            "withdrawal"
+        };
+        format!(
+            "WARNING: you signed this {what} (or an operator among the sources did), and {finding}: {}",
+            describe(&found.order, found.hash)
+        )
+    };
     orders.iter().map(line).chain(orders.first().map(|_| remedy.to_owned())).collect()
 }
 

@@ -5,7 +5,7 @@ use super::{
         self, damage_json, damage_line, listed, partly_signed_lines, strings, title, versions_json,
         word,
     },
-    sign::{Consent, SignReport},
+    sign::{Consent, SignReport, ask_to_sign},
 };
 use crate::{
     context::{self, Context},
@@ -62,6 +62,9 @@ pub(crate) struct RecoveryPlan {
     pub(super) acknowledge_fragile: bool,
     #[command(flatten)]
     pub(super) consent: Consent,
+    /// Whether the author reads the plan, and is asked, before the signature.
+    #[arg(skip)]
+    pub(super) asks: bool,
 }
 
 pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport, Failure> {
@@ -83,7 +86,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport,
     let is_answering = |name: &str| survivors.answering.iter().any(|party| party == name);
     let lacks_coordinator = choices.coordinators.is_empty()
         && !sources.cluster().roster().coordinators.iter().any(|c| is_answering(c.name.as_str()));
-    let stage = match folder {
+    let (stage, proposal) = match folder {
         Some(folder) => {
             // A guided recovery has no other occasion to show the IDs that --choose takes.
             let rivals = (!choices.adopted.is_empty()).then(|| sources.outlook(&choices).rivals);
@@ -94,19 +97,34 @@ pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport,
             if lacks_coordinator {
                 warn_of_coordinators()?;
             }
-            let report = SignReport::new(&proposal, folder);
-            Stage::Planned(report.sign(proposal, &home, &identity, &args.consent.options()))
+            (Stage::Planned(SignReport::new(&proposal, folder)), Some(proposal))
         }
-        None => Stage::Guide(Guide {
-            outlook: sources.outlook(&choices),
-            offered: sources.offered(),
-            sources: args.sources.clone(),
-            without: choices.without,
-            options: option_words(args),
-            lacks_coordinator,
-        }),
+        None => {
+            let guide = Guide {
+                outlook: sources.outlook(&choices),
+                offered: sources.offered(),
+                sources: args.sources.clone(),
+                without: choices.without,
+                options: option_words(args),
+                lacks_coordinator,
+            };
+            (Stage::Guide(guide), None)
+        }
     };
-    Ok(PlanReport { survivors, damaged, partly_signed, stage })
+    let mut report = PlanReport { survivors, damaged, partly_signed, stage, is_shown: false };
+    let Some(proposal) = proposal else { return Ok(report) };
+    let options = args.consent.options();
+    if args.asks {
+        tell(report.text());
+        report.is_shown = true;
+        proposal.check(&home, &options)?;
+        ask_to_sign()?;
+    }
+    report.stage = match report.stage {
+        Stage::Planned(plan) => Stage::Planned(plan.sign(proposal, &home, &identity, &options)),
+        guide @ Stage::Guide(_) => guide,
+    };
+    Ok(report)
 }
 
 /// Lets a person stop before the signature, after which another roster needs `--abandon`.
@@ -160,6 +178,8 @@ pub(super) struct PlanReport {
     damaged: Vec<DamagedFile>,
     partly_signed: Vec<PartlySigned>,
     stage: Stage,
+    /// Whether all but the outcome of signing is on the terminal already.
+    is_shown: bool,
 }
 
 #[allow(clippy::large_enum_variant, reason = "a command has one report")]
@@ -253,6 +273,7 @@ impl Render for PlanReport {
         let mut lines = self.survivor_lines();
         match &self.stage {
             Stage::Guide(guide) => lines.extend(self.guide_lines(guide)),
+            Stage::Planned(report) if self.is_shown => lines = report.outcome(),
             Stage::Planned(report) => {
                 let note =
                     "every key is in reach: `quorate cluster replace NODE --invite` may do instead";

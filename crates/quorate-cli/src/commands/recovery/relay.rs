@@ -3,6 +3,7 @@
 
 use super::{
     confirm::{self, RecoveryConfirm},
+    outlook::word,
     plan::{self, RecoveryPlan},
     run::{self, RecoveryRun},
     sign::{self, RecoverySign},
@@ -21,7 +22,7 @@ use crate::{
 use clap::Args;
 use quorate_client::{
     Home,
-    recovery::{Dealings, Folder, Proposal},
+    recovery::{Dealings, Folder, Proposal, Sources},
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_recovery::{Manifest, Remains, SignedBerth};
@@ -31,7 +32,10 @@ use quorate_types::{
     armor::{self, Title},
     invitation::{self, Guest, Invitation, Occasion, Site},
 };
-use std::path::{Path, PathBuf};
+use std::{
+    io::{IsTerminal, stdin},
+    path::{Path, PathBuf},
+};
 
 /// The host has run the recovery, and has confirmed access.
 const CONFIRM: &str = "confirm";
@@ -76,6 +80,9 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
         && args.plan.adopt.iter().any(|key| !earlier.plan().choices().adopted.contains(key))
     {
         folder.check_unused()?;
+    }
+    if folder.check_unused().is_err() {
+        check_repetition(&args.plan, &folder, &home)?;
     }
     let guests = args.guests(&home, &me)?;
     let mut meeting =
@@ -139,6 +146,40 @@ impl RecoveryLead {
     }
 }
 
+/// Refuses to wait for signatures on a plan that lacks some of the given sources or choices.
+fn check_repetition(args: &RecoveryPlan, folder: &Folder, home: &Home) -> Result<(), Failure> {
+    let mut sources = Sources::new(home.cluster().clone());
+    let read = args.sources.iter().try_for_each(|path| sources.add(path));
+    let (has_sources, dir) = (sources.are_in_plan(folder)?, word(folder.path()));
+    // A recovery with its quorum cannot be given up, so nothing may stop it.
+    if folder.recovery(home.cluster()).is_ok() {
+        if read.is_err() || !has_sources {
+            tell(format_args!(
+                "WARNING: the plan in {dir} has its quorum, and goes on WITHOUT what these sources \
+                 add. A further recovery can take them, with another --out"
+            ));
+        }
+        return Ok(());
+    }
+    read?;
+    let proposal = Proposal::read(folder, home)?;
+    let planned = proposal.plan().choices();
+    let has_choices = args.adopt.iter().all(|key| planned.adopted.contains(key))
+        && args.revive.iter().all(|key| planned.revived.contains(key))
+        && args.choose.iter().all(|id| planned.chosen.contains(id))
+        && args.without.iter().all(|node| planned.without.iter().any(|n| n.get() == *node));
+    if has_sources && has_choices {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "{dir} has a plan that you signed without some of these sources or options. To go on with \
+         that plan, leave them out. To plan with them, first make sure that it never reached its \
+         quorum, and destroy all copies of its folder. Then add --anew --abandon {:.16}, and have \
+         everybody join with the new invitations",
+        proposal.hash().to_string()
+    )))
+}
+
 /// Confirms each new node and coordinator by its code, and plans with their offers.
 async fn write_plan(
     cx: &Context,
@@ -147,7 +188,9 @@ async fn write_plan(
     meeting: &mut Meeting,
 ) -> Result<(), Failure> {
     let offers = tempfile::tempdir().map_err(|error| Failure::io("a temporary folder", &error))?;
-    let mut plan = RecoveryPlan { out: Some(dir.into()), ..args.plan.clone() };
+    // A script that feeds the codes through a pipe has no answer to a further question.
+    let asks = !args.yes && stdin().is_terminal();
+    let mut plan = RecoveryPlan { out: Some(dir.into()), asks, ..args.plan.clone() };
     let (nodes, coordinators) =
         (meeting.guests(is_node), meeting.guests(|g| matches!(g, Guest::Coordinator(..))));
     let cards = meeting.collect(&coordinators, topic::CARD, coordinators.len()).await?;

@@ -109,10 +109,14 @@ pub(super) fn run(cx: &Context, args: &RecoverySign) -> Result<SignReport, Failu
     let mut options = args.consent.options();
     options.node_codes.clone_from(&args.node_codes);
     proposal.check(&home, &options)?;
-    if !args.yes && !confirmed("Sign this recovery? [y/N] ")? {
-        return Err(Failure::new("not signed"));
+    if !args.yes {
+        ask_to_sign()?;
     }
     Ok(report.sign(proposal, &home, &context::identity(&home)?, &options))
+}
+
+pub(super) fn ask_to_sign() -> Result<(), Failure> {
+    if confirmed("Sign this recovery? [y/N] ")? { Ok(()) } else { Err(Failure::new("not signed")) }
 }
 
 pub(super) struct SignReport {
@@ -276,6 +280,11 @@ impl SignReport {
         lines
     }
 
+    /// Returns who has signed, and what comes next.
+    pub(super) fn outcome(&self) -> Vec<String> {
+        self.signers().map(|signers| self.next(signers)).unwrap_or_default()
+    }
+
     fn signers(&self) -> Option<&Signers> {
         self.signed.as_ref()?.as_ref().ok()
     }
@@ -315,7 +324,7 @@ fn describe(Deviation { planned, other, origin, .. }: &Deviation) -> String {
 impl Render for SignReport {
     fn text(&self) -> String {
         let mut lines = if self.is_shown { Vec::new() } else { self.review() };
-        lines.extend(self.signers().into_iter().flat_map(|signers| self.next(signers)));
+        lines.extend(self.outcome());
         lines.join("\n")
     }
 

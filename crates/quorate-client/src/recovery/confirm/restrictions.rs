@@ -10,10 +10,11 @@ use crate::{
 };
 use quorate_board::{
     Notice, Posting, VerifiedPosting, approvals,
+    cooling::Announcement,
     lasting::{self, Lasting, key_of},
 };
 use quorate_recovery::{Recovery, Remains, last_recovery};
-use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, NodeIndex, VerifiedOrder};
+use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, NodeIndex, Roster, VerifiedOrder};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// The fewest digits that name a restriction to drop.
@@ -101,6 +102,11 @@ impl Restrictions {
         for signed in open.into_iter().map(|frame| frame.signed).chain(sources.all()) {
             let Ok(posting) = VerifiedPosting::verify(cluster, &signed) else { continue };
             let subject = match posting.notice() {
+                Notice::Announcement(announced)
+                    if is_overtaken(announced, plan.survey().cluster()) =>
+                {
+                    continue;
+                }
                 Notice::Announcement(announced) => announced.subject(cluster.fingerprint()),
                 Notice::Mandate(_)
                 | Notice::Rule(_)
@@ -158,6 +164,14 @@ impl Restrictions {
         }
         Ok(open)
     }
+}
+
+/// Returns whether a roster was proposed for a version that the chain already has.
+fn is_overtaken(announced: &Announcement, cluster: &Cluster) -> bool {
+    // Several rosters end a fork, and are meant to take the place of others.
+    let Announcement::Rosters(rosters) = announced else { return false };
+    let [only] = &rosters[..] else { return false };
+    Roster::from_bytes(&only.0.body).is_ok_and(|roster| roster.version <= cluster.roster().version)
 }
 
 /// Returns what was in force before a recovery. A rule ends another only with the nodes' proof.

@@ -1,0 +1,134 @@
+//! An operator who leads a recovery declines, starts again with other sources, or goes on offline.
+
+use super::{
+    dialogue::{Dialogue, own_code, word},
+    team::{FOUND, GUESTS, NODES, RELAY, Team},
+};
+use crate::holders::assert_has;
+use quorate_tests::binary;
+use std::{fs, process::Command};
+
+const QUESTION: &str = "Sign this recovery? [y/N] ";
+const WAITING: &str = "waiting for the other operators' signatures";
+
+#[test]
+#[ignore = "long"]
+fn leader_declines_plans_anew_and_goes_on_offline() {
+    let mut team = cluster_with_key();
+    run(&team, "alice", "key create later --order-out later.order", &[0, 9]);
+    team.services.retain(|server, _| *server == RELAY);
+
+    lead_on_terminal(&mut team);
+    team.join_all(&NODES);
+    team.until_shown("alice", QUESTION);
+    assert_has(&team.screens["alice"], "1 key version can come back");
+    team.running.get_mut("alice").unwrap().answer("n");
+    team.ends("alice", 1, "not signed");
+    assert!(!team.file("alice", "recovery/plan.qvol").exists());
+    lead_on_terminal(&mut team);
+    team.until_shown("alice", QUESTION);
+    team.running.get_mut("alice").unwrap().answer("y");
+    team.until_shown("alice", WAITING);
+    assert_eq!(team.screens["alice"].matches("can come back").count(), 1);
+
+    for more in ["--revive k", "later.order --anew", "later.order"] {
+        team.start("alice", &format!("recovery lead {more}"));
+        team.ends("alice", 2, "--anew --abandon ");
+    }
+    let earlier = word(&team.screens["alice"], "--abandon ", ",").unwrap();
+    fs::remove_dir_all(team.file("alice", "recovery")).unwrap();
+    team.running.clear();
+    team.start("alice", &format!("recovery lead later.order --anew --abandon {earlier}"));
+    team.join_all(&NODES);
+    team.until_shown("alice", WAITING);
+    team.start("alice", "recovery lead later.order");
+    team.until_shown("alice", WAITING);
+
+    team.running.clear();
+    let codes = NODES.map(|node| own_code(&team.screens[node]).unwrap());
+    let sign = "recovery sign ../alice/recovery --yes --node-codes";
+    let refusal = run(&team, "bob", &format!("{sign} {}", codes[1..].join(",")), &[2]);
+    assert_has(&refusal, "none of the given codes is that of node-1.");
+    let signed = run(&team, "bob", &format!("{sign} {}", codes.join(",")), &[0, 9]);
+    let digits = word(&signed, "recovery ", ": signed by").unwrap();
+    for node in NODES {
+        let [home, new, old] = ["home", "new", "old"].map(|name| team.file(node, name));
+        fs::rename(home.join("recovered"), &new).unwrap();
+        let deal = "recovery deal ../alice/recovery --home new --from home --consent";
+        run(&team, node, &format!("{deal} {digits}"), &[0]);
+        fs::rename(&home, old).unwrap();
+        fs::rename(new, home).unwrap();
+    }
+    team.serve(&NODES);
+    team.until(|team| {
+        team.spawn("alice", "recovery run recovery").finish();
+        team.spawn("alice", "recovery confirm recovery --yes").finish().0 == 9
+    });
+    let confirmed = team.repeat("bob", "recovery confirm ../alice/recovery --yes", 0);
+    assert_has(&confirmed, "1 key is enabled");
+}
+
+#[test]
+#[ignore = "long"]
+fn overtaken_roster_is_not_offered_again() {
+    let mut team = cluster_with_key();
+    approve(&team, "cooling-off set 1s", 0);
+    let add = |name: &str| {
+        run(&team, name, &format!("operator keygen --dir home --name {name}"), &[0]);
+        approve(&team, &format!("cluster operator add ../{name}/home/operator.card --yes"), 8)
+    };
+    add("gilbert");
+    team.repeat("alice", &format!("order resume {}", add("harriet")), 0);
+    team.repeat("bob", "cluster status", 0);
+    add("isolde");
+    team.services.retain(|server, _| *server == RELAY);
+
+    team.start("alice", "recovery lead --yes");
+    team.join_all(&GUESTS[1..5]);
+    for node in NODES {
+        team.ends(node, 0, "");
+        team.serve(&[node]);
+    }
+    team.until_shown("alice", "to be enabled");
+    let (_, waiting) = team.screens["alice"].split_once("NOT taken over").unwrap();
+    assert_has(waiting, "isolde");
+    assert!(!waiting.contains("gilbert") && !waiting.contains("REPLACED"), "{waiting}");
+}
+
+fn cluster_with_key() -> Team {
+    let mut team = Team::new();
+    team.invite(FOUND);
+    team.join_all(&GUESTS[1..]);
+    for party in GUESTS.into_iter().chain(["alice"]) {
+        team.ends(party, 0, "");
+    }
+    team.serve(&[&NODES[..], &[RELAY]].concat());
+    team.await_nodes();
+    approve(&team, "key create k", 0);
+    team
+}
+
+/// Has alice propose an order and bob approve it, and returns its ID.
+fn approve(team: &Team, line: &str, code: i32) -> String {
+    let proposed = run(team, "alice", line, &[9]);
+    let (_, rest) = proposed.split_once("quorate order approve ").unwrap();
+    let id = rest.split_whitespace().next().unwrap();
+    run(team, "bob", &format!("order approve {id} --yes"), &[code]);
+    id.to_owned()
+}
+
+fn run(team: &Team, party: &str, line: &str, codes: &[i32]) -> String {
+    let (code, text) = team.spawn(party, line).finish();
+    assert!(codes.contains(&code), "{party}$ {line}: {code}\n{text}");
+    text
+}
+
+fn lead_on_terminal(team: &mut Team) {
+    let line = format!("exec '{}' recovery lead", binary("quorate").display());
+    let mut command = Command::new("script");
+    command.args(["-qec", &line, "/dev/null"]).env("QUORATE_HOME", "home");
+    command.current_dir(team.file("alice", ""));
+    team.exits.remove("alice");
+    team.screens.insert("alice", String::new());
+    team.running.insert("alice", Dialogue::start(command));
+}
