@@ -53,6 +53,8 @@ pub(crate) struct Details {
     pub(crate) advice: Option<&'static str>,
     /// The error code with its fields, if more is known than the exit code says.
     pub(crate) cause: Option<Box<Diagnostic>>,
+    /// For a plan that has failed in part: what waits, and what is not done.
+    pub(crate) plan: Option<Box<Value>>,
 }
 
 impl Failure {
@@ -131,6 +133,9 @@ impl Failure {
         error["message"] = json!(self.message);
         error["nodes"] = json!(self.details.nodes);
         error["advice"] = json!(self.details.advice);
+        if let Some(plan) = &self.details.plan {
+            error["plan"] = Value::clone(plan);
+        }
         json!({ "error": error })
     }
 
@@ -170,7 +175,7 @@ impl From<quorate_client::ssh_agent::AgentError> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let cause = Some(Box::new(error.diagnostic()));
-        let details = Details { nodes: nodes(&error), advice: help(&error), cause };
+        let details = Details { nodes: nodes(&error), advice: help(&error), cause, plan: None };
         let code = match &error {
             Error::Io { error, .. } if error.kind() == ErrorKind::BrokenPipe => code::UNREAD,
             error => error.exit_code(),

@@ -7,6 +7,7 @@ mod awaited;
 pub(crate) mod checks;
 pub(crate) mod compose;
 pub(crate) mod inbox;
+mod partial;
 pub(crate) mod posting;
 pub(crate) mod revision;
 pub(crate) mod step;

@@ -32,7 +32,7 @@ pub mod uses;
 pub(crate) mod version_deletions;
 
 pub use moves::{Before, Moves, member};
-pub(crate) use orders::{action_name, ends_signing, new_key_terms};
+pub(crate) use orders::{action_name, ends_signing, new_key_terms, under_access};
 pub use orders::{order, order_after};
 pub(crate) use parties::ownership_in_brief;
 pub use parties::{former, node, nodes, ownership};

@@ -59,3 +59,67 @@ fn stale_plan_is_named_and_finished_one_closed() {
     assert!(closed.status.success() && !stderr(&closed).contains("continuing"), "{closed:?}");
     assert_eq!(ask(cluster, "order pending"), json!([]));
 }
+
+/// Has all operators apply the file at once, and returns the open plans, oldest first.
+fn race(cluster: &Cluster) -> Vec<Value> {
+    let start = |home| cluster.start_quorate(home, &["apply", &file(cluster), "--yes"]);
+    for command in OPERATORS.map(start) {
+        command.wait_with_output().unwrap();
+    }
+    ask(cluster, "order pending").as_array().unwrap().clone()
+}
+
+const OPERATORS: [&str; 3] = ["operator-1", "operator-2", "operator-3"];
+
+#[test]
+#[ignore = "ci"]
+fn equal_plans_end_in_one() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).start();
+    let head = clients(cluster, &["a"]) + "[defaults]\nthreshold = 2\n";
+    ok(&apply(cluster, &format!("{head}[keys.k]\n")));
+    let attempt = |round: usize| {
+        let grant = format!("[keys.k]\ngrants = [{{ client = \"a\", per_day = {round} }}]\n");
+        write(cluster, &format!("{head}{grant}[keys.new{round}]\nclients = [\"a\"]\n"));
+        let plans = race(cluster);
+        if plans.len() == OPERATORS.len() {
+            return Some(plans);
+        }
+        // One operator was late enough to see another's plan.
+        for home in OPERATORS {
+            run(cluster, home, "apply FILE --yes");
+        }
+        None
+    };
+    let plans = (1..=10).find_map(attempt).expect("three commands overlap");
+    let author = |at: usize| plans[at]["proposed_by"][0].as_str().unwrap();
+
+    // The oldest plan's author approves the next, and withdraws their own.
+    assert_exit(&run(cluster, author(0), "--strict apply FILE --yes"), 0);
+    assert_no_drift(cluster);
+    let planned = ok(&run(cluster, author(0), "plan FILE --check"));
+    assert!(planned.contains("STALE") && !planned.contains("DIFFERS"), "{planned}");
+    assert_exit(&run(cluster, author(2), "--strict apply FILE"), 0);
+    assert_eq!(ask(cluster, "order pending"), json!([]));
+}
+
+#[test]
+#[ignore = "ci"]
+fn rotation_shows_the_grants_in_force_and_advises_no_freeze() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).start();
+    let head = clients(cluster, &["a"]) + "[defaults]\nthreshold = 2\n[keys.k]\n";
+    ok(&apply(cluster, &format!("{head}clients = [\"a\"]\n")));
+    ok(&apply(cluster, &format!("{head}grants = [{{ client = \"a\", per_day = 7 }}]\n")));
+    let proposed = run(cluster, "operator-1", "key rotate k");
+    let id = ask(cluster, "order pending")[0]["id"].as_str().unwrap().to_owned();
+    let approved = run(cluster, "operator-2", &format!("order approve {id} --yes"));
+    ok(&approved);
+    for text in [ok(&proposed), stderr(&approved)] {
+        assert!(text.contains("7 items a day") && !text.contains("a without end"), "{text}");
+    }
+    for output in [proposed, run(cluster, "operator-1", "key create other --client a")] {
+        let told = stderr(&output);
+        assert!(told.contains("not in effect yet") && !told.contains("freeze"), "{told}");
+    }
+    let told = stderr(&run(cluster, "operator-1", "key ungrant k --client a"));
+    assert!(told.contains("quorate freeze key k"), "{told}");
+}

@@ -65,3 +65,29 @@ fn silent_holders_are_no_absence() {
         assert!(told.contains("\"key_unreachable\""), "{line}: {told}");
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn failed_plan_tells_what_only_waits() {
+    let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
+    let rest = "[defaults]\nthreshold = 2\n[rules]\ncooling_off = \"2d\"\n[keys.payroll]\n";
+    let text = clients(cluster, &["shop"]) + rest;
+    ok(&apply(cluster, &text));
+    cluster.kill(3);
+    let failed = apply(cluster, &format!("{text}clients = [\"shop\"]\n[keys.release]\n"));
+    assert_exit(&failed, 1);
+    let order = ask(cluster, "plan FILE")["waiting"][0].take();
+    let (told, id) = (stderr(&failed), &order.as_str().unwrap()[..8]);
+    let veto = format!("quorate order veto {id}");
+    for part in ["WAITING  the grants of key payroll", "waits until", &veto, "DONE key release: "] {
+        assert!(told.contains(part), "{part}: {told}");
+    }
+
+    let again = stderr(&run(cluster, "operator-3", "--output json apply FILE --yes"));
+    let error: Value =
+        serde_json::from_str(&again[again.find('{').expect(&again)..]).expect(&again);
+    let plan = &error["error"]["plan"];
+    assert_eq!(plan["not_done"], json!(["key release"]), "{again}");
+    assert_eq!(plan["waiting"][0]["order"], order, "{again}");
+    assert!(plan["waiting"][0]["due_at"].is_u64(), "{again}");
+}

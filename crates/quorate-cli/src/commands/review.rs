@@ -133,6 +133,10 @@ fn order(reviewed: &ReviewedOrder, review: &Review) -> Vec<String> {
     let (ReviewedOrder { order, hash, grants, .. }, cluster) = (reviewed, &review.cluster);
     let (mut lines, _) =
         render::order_after(order, cluster, Before::from_review(reviewed).as_ref());
+    if let Some(Ok(access)) = grants {
+        let text = render::under_access(&lines.join("\n"), order, access);
+        lines = text.lines().map(str::to_owned).collect();
+    }
     match &review.past {
         _ if !reviewed.needs_past() => {}
         Ok(past) => lines.extend(Explanation::new(order, past, cluster).lines()),

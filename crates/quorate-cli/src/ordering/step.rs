@@ -3,7 +3,7 @@
 use super::{
     advice,
     awaited::{self, Unreached},
-    ordering, strict, warn_of_culprits,
+    ordering, partial, strict, warn_of_culprits,
 };
 use crate::{
     error::{Failure, code},
@@ -18,9 +18,6 @@ use quorate_client::{
 use quorate_host::sync::lock;
 use quorate_types::{SignedOrder, VerifiedOrder, authority::proof::stated_effect};
 use std::sync::Mutex;
-
-/// The most unfinished subjects of a plan that its failure names.
-const NAMED_SUBJECTS: usize = 8;
 
 /// A call of [`Ordering`].
 pub(crate) enum Step<'a> {
@@ -68,7 +65,14 @@ pub(crate) async fn take(ordering: Ordering<'_>, papers: &Papers, step: Step<'_>
             },
         }
     });
-    awaited::outcome(operator, papers, &unreached, taken).await
+    let mut taken = awaited::outcome(operator, papers, &unreached, taken).await;
+    if let Receipt::Plan { unfinished, .. } = &taken.receipt
+        && let Some(failure) = taken.failure.take_if(|failure| failure.code != code::WAITING)
+    {
+        let explained = partial::explain(operator, papers, unfinished, failure);
+        taken.failure = Some(Box::pin(explained).await);
+    }
+    taken
 }
 
 fn show(step: &quorate_client::Progress, line: &mut Progress, unreached: &Unreached) {
@@ -135,14 +139,6 @@ fn exit(
         (State::Waiting(text), Receipt::Posting(_)) => strict::note(code::WAITING, &text),
         (State::Waiting(text), _) => return Err(Failure::with_code(code::WAITING, text)),
         (State::Stalled(why), _) => strict::note(code::PENDING, &format!("not in effect: {why}")),
-        (State::Incomplete(error), Receipt::Plan { unfinished, .. }) => {
-            let open = match &unfinished[..] {
-                few if few.len() <= NAMED_SUBJECTS => few.join(", "),
-                many => format!("{} subjects, which quorate plan lists", many.len()),
-            };
-            return Err(advice::failure(error, operator)
-                .reworded(|why| format!("the plan is in effect except for {open}: {why}")));
-        }
         (State::Incomplete(error), _) => return Err(advice::failure(error, operator)),
         _ => strict::note(
             code::NO_QUORUM,

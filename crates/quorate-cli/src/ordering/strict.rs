@@ -9,6 +9,7 @@ use crate::{
 };
 use quorate_board::Notice;
 use quorate_client::board::{FreezeTarget, Papers};
+use quorate_types::authority::proof::stated_effect;
 use std::cell::RefCell;
 
 tokio::task_local! {
@@ -40,14 +41,19 @@ pub(crate) fn note_unsubmitted(papers: &Papers, proposal: Option<String>) {
     let notice = if let Papers::Posting(posting) = papers { Some(posting.notice()) } else { None };
     let text = match (papers, notice) {
         (Papers::Plan(_), _) => about_plan(next, papers.stopgap()),
-        // A freeze is no stopgap for these.
+        // A freeze is no stopgap for a use, or for what restricts nothing.
         (_, Some(Notice::Use(_))) => "this use is not allowed until enough approvers sign".into(),
-        (_, Some(Notice::Thaw(_))) => {
-            format!("this order is not in effect yet: enough operators must first {next}")
-        }
-        _ => with_freeze("order", next, papers.stopgap()),
+        _ if may_restrict(papers) => with_freeze("order", next, papers.stopgap()),
+        _ => format!("this order is not in effect yet: enough operators must first {next}"),
     };
     keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });
+}
+
+fn may_restrict(papers: &Papers) -> bool {
+    match papers {
+        Papers::Posting(posting) => !matches!(posting.notice(), Notice::Thaw(_)),
+        _ => papers.each_order().any(|order| stated_effect(&order).withdraws),
+    }
 }
 
 /// Names the freeze in the note about a proposed plan. Its papers alone state a withdrawal also where

@@ -79,7 +79,13 @@ pub fn changes(before: &SetAccess, after: &SetAccess, now: Millis) -> Vec<String
     lines
 }
 
-/// Names the grants that cover new versions, or says why an order has no before-and-after.
+/// Names the grants that cover new versions.
+pub(super) fn covering(access: &SetAccess) -> Vec<String> {
+    let first = "  ACCESS        is not set by this order; all versions are granted to:".to_owned();
+    [vec![first], grants(access, now())].concat()
+}
+
+/// Says why an order has no before-and-after.
 pub(crate) fn against(
     before: &Result<SetAccess, String>,
     order: &Order,
@@ -89,14 +95,7 @@ pub(crate) fn against(
         Ok(before) => before,
         Err(why) => return vec![format!("  changes       unknown: {why}")],
     };
-    let Action::SetAccess(after) = &order.action else {
-        if before.revision == 0 {
-            return Vec::new();
-        }
-        let first =
-            "  ACCESS        is not set by this order; all versions are granted to:".to_owned();
-        return [vec![first], grants(before, now())].concat();
-    };
+    let Action::SetAccess(after) = &order.action else { return Vec::new() };
     if after.revision <= before.revision {
         let (old, short) = (before.revision, hash.short());
         return vec![format!(

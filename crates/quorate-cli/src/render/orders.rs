@@ -13,7 +13,7 @@ use quorate_recovery::{is_hold, is_move};
 use quorate_types::{
     Action, ChainId, Cluster, CreateKey, Disabled, ExportKey, ExportStep, ImportKey, KeyVersion,
     Member, Millis, NodeEntry, Order, Ownership, Purpose, ResolveFork, Roster, RotateKey,
-    SetKeyState,
+    SetAccess, SetKeyState,
 };
 use serde_json::{Value, json};
 
@@ -217,13 +217,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         lines.push(format!("  node {:<9}{}", m.index.get(), holder(roster, m)));
         lines.push(format!("                {}", m.identity));
     }
-    for g in &create.grants {
-        lines.push(format!("  client        {} {}", g.name, until(g, issued_at)));
-        lines.push(format!("                {}", g.client));
-    }
-    if create.grants.is_empty() {
-        lines.push("  client        none: nobody may use it".into());
-    }
+    lines.extend(grant_lines(create, issued_at));
     // Show every risk that the order accepts, and every right that it gives.
     if ends_signing(create) {
         lines.push("  ENDS SIGNING  older versions never sign or issue certificates again".into());
@@ -261,6 +255,41 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         "quick_deletion": create.rights.quick_deletion,
     });
     (lines, json)
+}
+
+/// Lists the grants that a creation states.
+fn grant_lines(create: &CreateKey, issued_at: Millis) -> Vec<String> {
+    let mut lines = Vec::new();
+    for g in &create.grants {
+        lines.push(format!("  client        {} {}", g.name, until(g, issued_at)));
+        lines.push(format!("                {}", g.client));
+    }
+    if create.grants.is_empty() {
+        lines.push("  client        none: nobody may use it".into());
+    }
+    if create.version > KeyVersion::FIRST {
+        let name = &create.name;
+        lines.push(format!(
+            "                unless an order has set the key's grants: quorate key access {name}"
+        ));
+    }
+    lines
+}
+
+/// Corrects the description of an order for new versions, if the key's `access` overrides its grants.
+pub(crate) fn under_access(text: &str, order: &Order, access: &SetAccess) -> String {
+    let create = match &order.action {
+        _ if access.revision == 0 => return text.into(),
+        Action::CreateKey(create) => create,
+        Action::ImportKey(import) => &import.create,
+        Action::RotateKey(rotate) => &rotate.create,
+        _ => return text.into(),
+    };
+    // They are still named, because they are a part of what is signed.
+    let own = create.grants.iter().map(|g| format!("{} ({})", g.name, g.client));
+    let mut lines = access::covering(access);
+    lines.push(format!("  overridden    the order's own grants: {}", list_or_none(own.collect())));
+    text.replace(&grant_lines(create, order.issued_at).join("\n"), &lines.join("\n"))
 }
 
 /// Says in brief which nodes hold a new key, and who may use it.

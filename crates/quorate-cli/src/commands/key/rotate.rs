@@ -17,7 +17,7 @@ use crate::{
         compose::tolerance,
         drafter, give,
     },
-    render::ordered::Ordered,
+    render::{self, ordered::Ordered},
 };
 use clap::Args;
 use quorate_client::{Key, admin::Rotation};
@@ -102,6 +102,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
         outline = admin.outline(&name).await?;
     }
     let has_access_order = outline.access.order.is_some();
+    let access = outline.access.access.clone();
     let Rotation { order, previous, refresh: schedule, heads, .. } =
         admin.rotation(outline, &new, generated.as_ref())?;
     warn_of_ended_signing(&order.action, args.new.yes)?;
@@ -111,6 +112,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
         None => give(&operator, &order, &args.order).await?,
     };
     if let Fate::Written(text) = &mut fate {
+        *text = render::under_access(text, &order, &access);
         text.extend(schedule.map(|_| format!("\n{}", follow_rotation::LATER)));
     }
     super::backups::warn_if_paused(&operator).await;

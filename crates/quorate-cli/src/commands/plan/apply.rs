@@ -28,8 +28,12 @@ use quorate_control::{
     desired::{RemarkKind, Source},
     plan::Phase,
 };
+use quorate_crypto::PublicKey;
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::{
+    cmp::Reverse,
+    path::{Path, PathBuf},
+};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Apply {
@@ -49,8 +53,10 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
         .plan
         .unfinished
         .iter()
+        .filter(|plan| report::leftover(&comparison, plan).is_none())
         .filter_map(report::passed_over)
         .for_each(|note| eprintln!("{note}"));
+    reject(&comparison, own_leftovers(&comparison, &operator)).await;
     let ordering = ordering(&operator).observed(&comparison.observation);
     let mut run = Run {
         cx,
@@ -146,6 +152,23 @@ async fn resume<'a>(
     Ok((comparison, failure))
 }
 
+fn own_leftovers<'a>(comparison: &'a Comparison<'_>, operator: &Operator) -> Vec<&'a Pending> {
+    let own = operator.identity().public();
+    let all = comparison.plan.unfinished.iter().filter_map(|p| report::leftover(comparison, p));
+    all.filter(|plan| plan.signers.contains(&own)).collect()
+}
+
+/// Rejects open plans whose work another has done, which withdraws this operator's own.
+async fn reject(comparison: &Comparison<'_>, plans: Vec<&Pending>) {
+    for plan in plans {
+        let (id, alone) = (plan.short_id(), Retirement { plans: vec![plan], orders: Vec::new() });
+        match Box::pin(comparison.retire(&alone)).await {
+            Ok(()) => eprintln!("note: plan {id} is no longer needed, so you have rejected it"),
+            Err(error) => eprintln!("warning: plan {id} is no longer needed, and stays: {error}"),
+        }
+    }
+}
+
 fn is_outage(comparison: &Comparison<'_>, failure: &Failure) -> bool {
     failure.code == code::NO_QUORUM || !comparison.snapshot().silent.is_empty()
 }
@@ -171,11 +194,21 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn approve_or_propose(&self) -> Result<Report, Failure> {
-        for open in self.comparison.matching().filter(|plan| !plan.is_signed()) {
+        let own = self.ordering.operator().identity().public();
+        let mut equal: Vec<_> = self.comparison.matching().filter(|p| !p.is_signed()).collect();
+        // The plan that this signature brings furthest comes first. In a tie nothing more is signed.
+        equal.sort_by_key(|plan| Reverse((signatures(plan, own), plan.signers.contains(&own))));
+        for open in &equal {
             // A stale plan fails its review.
-            if let Ok(review) = self.ordering.review_pending(open).await {
-                return Box::pin(self.approve(open, review)).await;
+            let Ok(review) = self.ordering.review_pending(open).await else { continue };
+            let result = Box::pin(self.approve(open, review)).await;
+            let has_failed = result.as_ref().is_err_and(|failure| failure.code != code::WAITING);
+            if !has_failed && signatures(open, own) >= open.needed {
+                let mut others = equal.clone();
+                others.retain(|other| other.id != open.id);
+                reject(self.comparison, others).await;
             }
+            return result;
         }
         let ordering = self.ordering.proposal_life(self.comparison.life());
         let papers = Box::pin(self.comparison.papers()).await;
@@ -234,6 +267,11 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+/// Counts the signatures that a plan has once this operator has signed it.
+fn signatures(plan: &Pending, own: PublicKey) -> usize {
+    plan.signers.len() + usize::from(!plan.signers.contains(&own))
 }
 
 /// The most times that one run continues a signed plan: once, and once after each of its two waits.

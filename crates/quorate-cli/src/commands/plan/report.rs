@@ -5,7 +5,10 @@ use crate::{
     io::output::{Report, count, shell_word},
     render::{self, diff::Row},
 };
-use quorate_client::{board::Waiting, planning::Comparison};
+use quorate_client::{
+    board::{Pending, Waiting},
+    planning::Comparison,
+};
 use quorate_control::{
     desired::{RemarkKind, Subject},
     plan::{Drift, Mismatch, Standing, Unfinished},
@@ -19,7 +22,7 @@ pub(super) fn report(comparison: &Comparison<'_>, file: &Path) -> Report {
     let steps = plan.steps();
     let rows = render::diff::rows(snapshot, &predict(snapshot, &steps));
     let mut lines = [render::diff::lines(&rows), notes(comparison)].concat();
-    lines.extend(plan.unfinished.iter().take(NAMED).map(unfinished));
+    lines.extend(plan.unfinished.iter().take(NAMED).map(|other| unfinished(comparison, other)));
     match (steps.is_empty(), drift) {
         (true, None) => lines.push("the cluster is as the file states it".into()),
         (true, Some(_)) => lines.push("nothing to propose".into()),
@@ -110,8 +113,26 @@ pub(super) fn mismatch(mismatch: &Mismatch) -> Vec<String> {
     }
 }
 
-fn unfinished(plan: &Unfinished) -> String {
+/// Returns the papers of an open plan that has nothing left to do: the cluster is as the file states it,
+/// and the plan leads to the same state or can no longer be carried out.
+pub(super) fn leftover<'a>(
+    comparison: &'a Comparison<'_>,
+    plan: &Unfinished,
+) -> Option<&'a Pending> {
+    if plan.is_signed || comparison.drift().is_some() {
+        return None;
+    }
+    let pending = comparison.observation.inbox.as_ref()?.orders.iter().find(|p| p.id == plan.id)?;
+    (!matches!(comparison.mismatch(pending), Some(Mismatch::Result { .. }))).then_some(pending)
+}
+
+fn unfinished(comparison: &Comparison<'_>, plan: &Unfinished) -> String {
     let id = short_id(plan);
+    if leftover(comparison, plan).is_some() {
+        return format!(
+            "STALE    plan {id} was overtaken by other orders: do not approve it; its author's next quorate apply withdraws it"
+        );
+    }
     match (plan.is_signed, plan.standing) {
         (false, Standing::Same) => {
             format!("OPEN     plan {id} proposes this, and quorate apply approves it")

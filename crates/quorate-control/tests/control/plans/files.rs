@@ -161,6 +161,12 @@ fn expired_mandate_stops_no_restriction() {
         let plan = planned(&later, &format!("{mandate}threshold = 4\n[keys.k0]"));
         assert!(plan.restricts() && plan.items.len() == 1);
         assert!(matches!(plan.remarks[..], [Remark::ExpiredMandate(..)]));
+
+        // An edit of [defaults] changes the mandate's entry too.
+        let text = file(&format!("{mandate}[keys.k0]")).text;
+        let (_, plan) = compare(&later, &parse(&text.replace("threshold = 3", "threshold = 4")));
+        assert!(plan.restricts() && plan.items.len() == 1);
+        assert!(plan.remarks.iter().any(|remark| matches!(remark, Remark::ExpiredMandate(..))));
     }
 }
 
