@@ -110,7 +110,8 @@ fn faulty_relay_replaces_with_no_other_machine() {
         let joined = team.cluster_in("node-1", "invited.roster");
         assert!(joined.is_none() || joined == team.cluster_in("alice", "roster.json"));
         if is_card_lost || is_undisturbed || joined.is_none() {
-            assert_eq!(inbox.contains("node-1"), is_undisturbed, "{inbox}\n{:#?}", team.screens);
+            let is_proposed = inbox.lines().all(|line| line != "[]");
+            assert_eq!(is_proposed, is_undisturbed, "{inbox}\n{:#?}", team.screens);
         }
         team.services.clear();
         record
