@@ -121,6 +121,7 @@ fn finish(mut found: Vec<Diagnostic>, snapshot: &Snapshot, keys: &[KeyHealth]) -
         found.retain(|finding| !nodes::is_loss(finding));
         found.insert(0, missed);
     }
+    renewals::align_advice(&mut found, snapshot);
     let nodes = known(&snapshot.health.nodes);
     let needs_recovery = keys.iter().any(KeyHealth::is_unavailable);
     let is_any_down = nodes.iter().any(nodes::is_offline);

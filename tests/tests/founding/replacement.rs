@@ -64,6 +64,46 @@ fn replacement_survives_a_stop_at_every_step() {
 }
 
 #[test]
+#[ignore = "ci"]
+fn doctor_has_one_way_through_a_replacement() {
+    let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
+    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "mandate give shop/ --client client --quota 10"));
+    ok(&order(cluster, "share schedule k --every 30d --times 9"));
+    cluster.kill(3);
+    let advises = |cluster: &Cluster, command: &str, rivals: &[&str]| {
+        let mut report = String::new();
+        eventually(command, || {
+            report = start(cluster, CAROL, "doctor").finish().1;
+            report.contains(command)
+        });
+        assert!(!rivals.iter().any(|rival| report.contains(rival)), "{report}");
+    };
+    let mut alice = start(cluster, ALICE, "cluster replace 3 --invite --yes");
+    let code = meet(cluster, &mut alice, 3);
+    ends(alice, 0, "signed by 1 of 2");
+    cluster.kill(3);
+    let signing = "cluster renew node-3 --code";
+    advises(cluster, &format!("for it: quorate {signing}"), &["cluster replace", "order approve"]);
+
+    // The roster takes effect, and no key can move.
+    let bob = start(cluster, BOB, &format!("{signing} {code} --yes"));
+    let rivals = ["--invite\n", "share schedule", "mandate give", "share refresh"];
+    advises(cluster, "quorate cluster replace 3 --invite --anew", &rivals);
+    advises(cluster, "once the new node serves, quorate cluster renew", &rivals);
+    drop(bob);
+    cluster.start_node_in(3, "new-3");
+    eventually("the replacement ends", || {
+        start(cluster, BOB, "cluster renew --yes").finish().0 == 0
+    });
+    eventually("nothing of it is left", || {
+        let report = start(cluster, BOB, "--output json doctor").finish().1;
+        let left = ["renewal_open", "schedule_paused", "mandate_stranded", "node_offline"];
+        report.contains("no_backup") && !left.iter().any(|code| report.contains(code))
+    });
+}
+
+#[test]
 #[ignore = "long"]
 fn two_lost_nodes_are_replaced_under_a_cooling_off() {
     let cluster = &mut Cluster::of(5).threshold(3).operators(3).start();

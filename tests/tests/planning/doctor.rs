@@ -158,3 +158,43 @@ fn restriction_in_effect_is_not_called_pending() {
     let found = ask(cluster, "doctor")["findings"].to_string();
     assert!(found.contains("orders_unsubmitted") && !found.contains("restriction_"), "{found}");
 }
+
+#[test]
+#[ignore = "ci"]
+fn doctor_wants_a_new_copy_and_says_things_once() {
+    let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
+    let keys = "[keys.a]\nthreshold = 2\n[keys.b]\nthreshold = 2\n";
+    ok(&apply(cluster, &format!("{keys}{}", backup(cluster))));
+    let spare = finding(cluster, "operator-1", "one_spare_node").unwrap();
+    assert_eq!(spare["fields"]["keys"], json!(["a", "b"]));
+    assert_eq!(spare["remedy"]["command"], "quorate share reshare KEY --committee NODES");
+    write(cluster, "[accept]\nrehearsal = \"a trial\"\n");
+    assert_eq!(
+        checked(cluster, "operator-1", "doctor FILE")["accepted"].as_array().unwrap().len(),
+        2
+    );
+    assert_eq!(ok(&run(cluster, "operator-1", "doctor FILE")).matches("a trial").count(), 1);
+
+    let line = format!("backup fetch {}", cluster.home("copy").display());
+    let fetch = || {
+        eventually("the copy is whole", || run(cluster, "operator-1", &line).status.success());
+        assert_eq!(finding(cluster, "operator-1", "backup_not_fetched"), None);
+    };
+    // The copy is younger than the roster's date, and older than its effect.
+    let proposed = ask(cluster, "cluster coordinator remove coordinator-2 --yes");
+    fetch();
+    let id = proposed["order"].as_str().unwrap();
+    ok(&run(cluster, "operator-2", &format!("order approve {id} --yes")));
+    let mut old = None;
+    eventually("the copy is outdated", || {
+        old = finding(cluster, "operator-1", "backup_not_fetched");
+        old.is_some()
+    });
+    assert!(old.unwrap()["text"].as_str().unwrap().ends_with("predates roster version 2"));
+    fetch();
+
+    cluster.stop_coordinator_hard();
+    let report = ok(&run(cluster, "operator-1", "doctor"));
+    let gaps = ask(cluster, "doctor")["unchecked"].as_array().unwrap().len();
+    assert!(gaps > 20 && (1..=5).contains(&report.matches("UNCHECKED").count()), "{report}");
+}

@@ -14,7 +14,7 @@ use crate::{
 use clap::Args;
 use quorate_client::admin::Finding;
 use quorate_control::{
-    diagnostic::{Diagnostic, Severity},
+    diagnostic::{Diagnostic, Field, Severity},
     findings::{Examination, Routine, Safeguard, Verdict, examine},
     snapshot::{Snapshot, Unknown},
 };
@@ -40,7 +40,8 @@ pub(crate) struct Doctor {
 /// What a home remembers of its own commands, since the cluster cannot know.
 #[derive(Clone, Copy)]
 pub(crate) enum Stamp {
-    Fetched,
+    /// A copy of the backup, with the version of its roster.
+    Fetched(u32),
     Rehearsed,
 }
 
@@ -77,33 +78,50 @@ pub(crate) fn accepted_risks(
 impl Stamp {
     /// Notes the present time. A home that cannot be written only makes `doctor` know less.
     pub(crate) fn write(self, home: &Path) {
-        let _ =
-            quorate_host::durable::replace(&self.path(home), now().0.to_string().as_bytes(), 0o644);
+        let (file, text) = match self {
+            Self::Fetched(version) => (FETCHED, format!("{} {version}", now().0)),
+            Self::Rehearsed => (REHEARSED, now().0.to_string()),
+        };
+        let _ = quorate_host::durable::replace(&home.join(file), text.as_bytes(), 0o644);
     }
 
-    fn read(self, home: &Path) -> Option<Millis> {
-        std::fs::read_to_string(self.path(home)).ok()?.trim().parse().ok().map(Millis)
-    }
-
-    fn path(self, home: &Path) -> PathBuf {
-        home.join(match self {
-            Self::Fetched => "backup.fetched",
-            Self::Rehearsed => "backup.rehearsed",
-        })
+    /// Returns the time in a stamp's file, and the roster's version.
+    fn read(file: &Path) -> (Option<Millis>, Option<u32>) {
+        let text = std::fs::read_to_string(file).unwrap_or_default();
+        let mut words = text.split_whitespace();
+        let time = words.next().and_then(|word| word.parse().ok()).map(Millis);
+        (time, words.next().and_then(|word| word.parse().ok()))
     }
 }
 
 impl Diagnosis {
     pub(crate) fn new(snapshot: &Snapshot, home: &Path, accept: &BTreeMap<String, String>) -> Self {
-        let routine = Routine {
-            backup_fetched: Stamp::Fetched.read(home),
-            restore_rehearsed: Stamp::Rehearsed.read(home),
-        };
+        let (backup_fetched, fetched_roster) = Stamp::read(&home.join(FETCHED));
+        let (restore_rehearsed, _) = Stamp::read(&home.join(REHEARSED));
+        let routine = Routine { backup_fetched, fetched_roster, restore_rehearsed };
         Self { result: examine(snapshot, routine, accept), check: None }
     }
 
     fn unchecked(&self) -> Vec<String> {
         self.result.unknown.iter().map(Diagnostic::text).collect()
+    }
+
+    /// Returns [`Self::unchecked`] with one sentence for all parts that have the same cause.
+    fn unchecked_by_cause(&self) -> Vec<String> {
+        let mut merged: Vec<Diagnostic> = Vec::new();
+        for gap in &self.result.unknown {
+            let cause = gap.fields.get("cause");
+            let same = merged.iter_mut().find(|other| {
+                cause.is_some() && other.is(gap.code) && other.fields.get("cause") == cause
+            });
+            match (same.and_then(|other| other.fields.get_mut("what")), gap.fields.get("what")) {
+                (Some(Field::Details(all)), Some(Field::Details(more))) => {
+                    all.extend_from_slice(more);
+                }
+                _ => merged.push(gap.clone()),
+            }
+        }
+        merged.iter().map(Diagnostic::text).collect()
     }
 
     fn good(&self) -> Vec<String> {
@@ -130,10 +148,11 @@ impl Render for Diagnosis {
             // A command that is broken over two lines could not be pasted.
             lines.push(format!("{:INDENT$}cure: {}", "", finding.advice_text()));
         }
-        lines.extend(self.unchecked().iter().flat_map(|text| labelled("UNCHECKED", text)));
-        for (finding, reason) in &self.result.accepted {
-            let text = format!("{}: {}", finding.code.subject, one_line(reason));
-            lines.extend(labelled("accepted", &text));
+        lines.extend(self.unchecked_by_cause().iter().flat_map(|text| labelled("UNCHECKED", text)));
+        // A file accepts a subject, which can have several findings.
+        let accepted = self.result.accepted.iter().map(|(risk, why)| (risk.code.subject, why));
+        for (subject, reason) in accepted.collect::<BTreeMap<_, _>>() {
+            lines.extend(labelled("accepted", &format!("{subject}: {}", one_line(reason))));
         }
         if !self.result.safeguards.is_empty() {
             lines.extend(labelled("good", &self.good().join("; ")));
@@ -192,5 +211,8 @@ fn describe(safeguard: Safeguard) -> String {
     }
 }
 
+/// The files of the stamps in a home.
+const FETCHED: &str = "backup.fetched";
+const REHEARSED: &str = "backup.rehearsed";
 /// The width of the labels' column.
 const INDENT: usize = 11;

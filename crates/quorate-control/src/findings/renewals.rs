@@ -1,11 +1,14 @@
 //! The rules about the rotation of node identities.
 
-use super::{about_keys, about_nodes, codes, days_since};
+use super::{about_keys, about_nodes, codes, days_since, known, nodes::is_offline};
 use crate::{
     diagnostic::{Code, Diagnostic, Field, Severity},
-    snapshot::health::{OpenRenewal, Renewals},
+    snapshot::{
+        Snapshot,
+        health::{OpenRenewal, Renewals},
+    },
 };
-use quorate_types::{Millis, renewal_report::SeatingUse};
+use quorate_types::{Millis, NodeIndex, renewal_report::SeatingUse};
 
 /// Reports open renewals, old homes that remain, and the hybrid version that runs out of slots first.
 pub(super) fn unfinished(renewals: &Renewals) -> Vec<Diagnostic> {
@@ -20,6 +23,39 @@ pub(super) fn unfinished(renewals: &Renewals) -> Vec<Diagnostic> {
     found.extend(shared.map(|found| found.with_some("lacking", lacking)));
     found.extend(renewals.fullest_seating.as_ref().and_then(share_slots));
     found
+}
+
+/// Leaves one way on while a node that does not answer is being renewed or replaced.
+pub(super) fn align_advice(found: &mut [Diagnostic], snapshot: &Snapshot) {
+    let health = &snapshot.health;
+    let open = health.renewals.iter().flat_map(|renewals| &renewals.open);
+    let open: Vec<_> = open.filter(|renewal| !renewal.is_unconfirmed).collect();
+    for node in known(&health.nodes).iter().filter(|node| is_offline(node)) {
+        let is_its = |index: NodeIndex| u32::from(index.get()) == node.index;
+        let is_open = open.iter().any(|renewal| index(snapshot, renewal).is_some_and(is_its));
+        let mut proposed = known(&health.inbox).iter().filter_map(|entry| entry.renews.as_ref());
+        let is_proposed = proposed.any(|name| name.as_str() == node.name);
+        // Any other advice has a reason of its own, such as a key below its threshold.
+        for finding in found.iter_mut().filter(|finding| finding.advice == finding.code.advice) {
+            let is_loss = finding.is(&codes::NODE_OFFLINE)
+                && finding.fields.get("node") == Some(&Field::from(node.index));
+            let waiting = [&codes::RENEWAL_OPEN, &codes::SCHEDULE_PAUSED, &codes::MANDATE_STRANDED];
+            if is_loss && is_proposed {
+                finding.advice = codes::START_OR_SIGN;
+            } else if is_loss && is_open {
+                finding.advice = codes::START_SUCCESSOR;
+            } else if is_open && waiting.iter().any(|code| finding.is(code)) {
+                finding.advice = codes::AWAIT_SUCCESSOR;
+            }
+        }
+    }
+}
+
+/// Finds a renewal's node by its former name, which a replacement can change.
+fn index(snapshot: &Snapshot, renewal: &OpenRenewal) -> Option<NodeIndex> {
+    let rosters = (1..=snapshot.roster.version).rev().filter_map(|v| snapshot.cluster.roster_at(v));
+    let mut nodes = rosters.flat_map(|(roster, _)| &roster.nodes);
+    nodes.find(|node| node.name == renewal.name).map(|node| node.index)
 }
 
 /// Reports the identities that are older than `limit` milliseconds.

@@ -13,6 +13,8 @@ use quorate_types::{Millis, authority::query::Setup};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Routine {
     pub backup_fetched: Option<Millis>,
+    /// The version of the roster in that copy. Earlier releases noted only the time.
+    pub fetched_roster: Option<u32>,
     pub restore_rehearsed: Option<Millis>,
 }
 
@@ -83,10 +85,26 @@ impl Check<'_> {
         }
         let [fetched, rehearsed] = [routine.backup_fetched, routine.restore_rehearsed]
             .map(|time| time.filter(|time| *time >= account.ordered_at));
-        let fetched = self.recent(&codes::BACKUP_NOT_FETCHED, fetched, MONTH);
-        self.present.extend(fetched.map(|days| Safeguard::BackupFetched { days }));
+        self.copy(fetched, routine.fetched_roster);
         let rehearsed = self.recent(&codes::RESTORE_NOT_REHEARSED, rehearsed, YEAR);
         self.present.extend(rehearsed.map(|days| Safeguard::RestoreRehearsed { days }));
+    }
+
+    /// A copy under an earlier roster lacks the newest seal, without which a recovery stops.
+    fn copy(&mut self, fetched: Option<Millis>, version: Option<u32>) {
+        let (Some(time), Some(days)) =
+            (fetched, self.recent(&codes::BACKUP_NOT_FETCHED, fetched, MONTH))
+        else {
+            return;
+        };
+        let roster = &self.snapshot.roster;
+        // A roster is written long before it takes effect, so its date is only a fallback.
+        if version.map_or(time < roster.written_at, |version| version < roster.version) {
+            let found = Diagnostic::new(&codes::BACKUP_NOT_FETCHED).with("time", time);
+            self.found.push(found.with("days", days).with("version", roster.version));
+        } else {
+            self.present.push(Safeguard::BackupFetched { days });
+        }
     }
 
     /// Returns the days since a task if they are within the limit, and otherwise reports it.
@@ -145,10 +163,17 @@ impl Check<'_> {
         let is_whole = versions.clone().all(|(shares, _)| shares.missing.is_empty());
         let spares =
             versions.map(|(v, key)| (v.members().count().saturating_sub(v.threshold), key));
-        let Some((least, key)) = spares.min() else { return };
+        let Some((least, first)) = spares.clone().min() else { return };
+        let about = |code: &'static Code| {
+            let keys = spares.clone().filter(|(spare, _)| *spare == least).map(|(_, key)| key);
+            let found = about_keys(code, keys)?;
+            let is_single = found.fields.contains_key("key");
+            let advice = if is_single { code.advice } else { codes::ADD_NODE_TO_EACH };
+            Some(found.with("key", first).advising(advice))
+        };
         match least {
-            0 => self.found.push(Diagnostic::new(&codes::NO_SPARE_NODE).with("key", key)),
-            1 => self.found.push(Diagnostic::new(&codes::ONE_SPARE_NODE).with("key", key)),
+            0 => self.found.extend(about(&codes::NO_SPARE_NODE)),
+            1 => self.found.extend(about(&codes::ONE_SPARE_NODE)),
             _ if is_whole && self.has_all_keys() => self.present.push(Safeguard::SpareNodes(least)),
             // A member without its share is no spare, and has a finding of its own.
             _ => {}

@@ -33,9 +33,10 @@ pub(super) async fn run(cx: &Context, args: &BackupFetch) -> Result<FetchReport,
     let Fetched { copied, folder, state, missing, .. } =
         Backups::new(&operator).fetch(&args.dir, show).await?;
     let missing = missing.map_err(Failure::from);
+    let version = folder.cluster().roster().version;
     let report = FetchReport { copied, verified: Verified::new(folder), state, missing };
     if report.ends().is_none() {
-        crate::commands::doctor::Stamp::Fetched.write(&cx.home_dir()?);
+        crate::commands::doctor::Stamp::Fetched(version).write(&cx.home_dir()?);
     }
     Ok(report)
 }

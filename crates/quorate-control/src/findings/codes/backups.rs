@@ -81,7 +81,8 @@ codes! {
         SEEDS_NEVER_CHECKED "seeds_never_checked" Warning Choice
             "too few custodians have ever checked their seeds against the backup" => CHECK;
         BACKUP_NOT_FETCHED "backup_not_fetched" Notice Choice
-            "this home {time/last/has not} copied the backup off the coordinators[ {days} d ago]"
+            "this home {time/last/has not} copied the backup off the coordinators[ {days} d ago]\
+             [, and that copy predates roster version {version}]"
             => Manual("`quorate backup fetch DIR`, daily");
         RESTORE_NOT_REHEARSED "restore_not_rehearsed" Notice Choice
             "this home {time/last/has not} rehearsed a restore with the custodians[ {days} d ago]"

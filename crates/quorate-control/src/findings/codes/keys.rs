@@ -58,9 +58,12 @@ codes! {
                 {kept} {refused}`");
     }
     "spare-nodes" {
-        NO_SPARE_NODE "no_spare_node" Warning Choice "key {key} has no node to spare" => ADD_NODE;
+        NO_SPARE_NODE "no_spare_node" Warning Choice "{@keys} {keys/has/have} no node to spare"
+            => ADD_NODE,
+            ADD_NODE_TO_EACH = Manual("add a node, and for each of these keys `quorate share \
+                reshare KEY --committee NODES`");
         ONE_SPARE_NODE "one_spare_node" Notice Choice
-            "key {key} has one node to spare, and none during a renewal" => ADD_NODE;
+            "{@keys} {keys/has/have} one node to spare, and none during a renewal" => ADD_NODE;
     }
     "engine" {
         FIRST_ENGINE_ALLOWED "first_engine_allowed" Warning Lasting

@@ -48,6 +48,10 @@ codes! {
         NODE_OFFLINE "node_offline" Warning Transient "{name} does not answer[: {cause}]"
             => Manual("start it; if it is permanently lost, `quorate cluster replace {node} \
                 --invite`"),
+            START_SUCCESSOR = Manual("start it with its new identity; if that is permanently lost \
+                too, `quorate cluster replace {node} --invite --anew`"),
+            START_OR_SIGN = Manual("start it, or sign the new identity that is proposed for it: \
+                `quorate cluster renew {name} --code CODE`"),
             LEAVE_STOPPED = Manual("dealing to it is halted, so leave it stopped if its disk may \
                 have been copied: `quorate cluster replace {node} --invite`"),
             START_OR_RECOVER = Manual("start it; if it is permanently lost, `quorate recovery plan`");
@@ -101,6 +105,8 @@ codes! {
              {lacking}"
             => Manual("move the keys: `quorate cluster renew`; if it finds none to move, `quorate \
                 share refresh {key}`"),
+            AWAIT_SUCCESSOR = Manual("once the new node serves, `quorate cluster renew` finishes a \
+                renewal or a replacement"),
             AWAIT_ROSTER = Manual("a coordinator brings the roster within a minute; else `quorate \
                 cluster resolve`");
         RENEWAL_UNCONFIRMED "renewal_unconfirmed" Notice Transient

@@ -21,12 +21,10 @@ codes! {
             "{#ids} {ids/order is/orders are} waiting for signatures"
             => Manual("`quorate order approve {id}`"),
             SIGN_RENEWAL = Manual("`quorate cluster renew {name} --code CODE`, with the code from \
-                its administrator; for a new machine, `quorate cluster replace {name} --code CODE`, \
-                or without an invitation `quorate order approve {id}`"),
-            LIST_PENDING = Manual("`quorate order pending`[; for the renewal, `quorate cluster \
-                renew {name} --code CODE`, with the code from its administrator; for a new \
-                machine, `quorate cluster replace {name} --code CODE`, or without an invitation \
-                `quorate order approve {id}`]");
+                its administrator, signs a renewal or a replacement; `quorate order pending` says \
+                how to sign one that has no code"),
+            LIST_PENDING = Manual("`quorate order pending`[; for the renewal or replacement, \
+                `quorate cluster renew {name} --code CODE`, with the code from its administrator]");
     }
     "cooling-off" {
         NO_COOLING_OFF "no_cooling_off" Warning Choice
