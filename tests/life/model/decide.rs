@@ -211,21 +211,24 @@ impl Model {
                 self.add_version(name, committee);
             }
             Rotate(name) => self.add_version(name, self.keys[&name].newest().committee),
-            Refresh(name) | ScheduleRefresh(name) => {
+            Refresh(name) => {
                 let absent = self.keys[&name].newest().committee.nodes.and(self.away).count();
-                self.reshare(|key, v| (key == name).then_some((v.committee, absent)));
+                self.reshare(|key, v| (key == name).then_some((v.terms(), absent)));
             }
-            Move(name, to) => self.reshare(|key, _| (key == name).then_some((to, 0))),
+            ScheduleRefresh(name) => {
+                self.reshare(|key, v| (key == name).then_some((v.terms(), v.absences)));
+            }
+            Move(name, to) => self.reshare(|key, v| (key == name).then_some((to, v.absences))),
             Drain(from, to) => self.follow(|version| {
                 let Committee { threshold, nodes } = version.terms();
                 nodes
                     .has(from)
                     .then(|| Committee { threshold, nodes: nodes.without(from).with(to) })
             }),
-            Repair => match self.node_to_repair() {
-                None => self.follow(|v| v.is_damaged(None).then(|| v.terms())),
-                node => self.reshare(|_, v| v.is_damaged(node).then_some((v.committee, 0))),
-            },
+            Repair => {
+                let node = self.node_to_repair();
+                self.follow(|v| v.is_damaged(node).then(|| v.terms()));
+            }
             AddClient(party) => _ = self.clients.insert(party),
             Revoke(party) => {
                 self.revoked.insert(party);

@@ -305,7 +305,7 @@ impl Model {
             EndRotation(_) => key.rotation.is_some(),
             ScheduleRotation(_) => can_rotate && !key.scheme.is_rsa() && key.rotation.is_none(),
             Refresh(_) => {
-                let Committee { threshold, nodes } = newest.committee;
+                let Committee { threshold, nodes } = newest.terms();
                 let can_spare = !key.scheme.is_hybrid()
                     && nodes.minus(self.away).count() > threshold.max(nodes.count() - 2);
                 key.can_move() && (is_whole || can_spare)

@@ -125,6 +125,7 @@ impl Model {
             && key.rotation.is_none()
             && to.threshold < to.nodes.count()
             && to.nodes.and(self.away).count() == 1
+            && key.newest().absences.min(to.most_absences()) == 0
             && online.can_decide(Move(name, to))
     }
 
