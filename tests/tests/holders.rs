@@ -32,6 +32,10 @@ fn needed_holder_cannot_leave_by_mistake() {
         assert_has(&refusal, "would lose 1 key for good (demo)");
         assert_has(&refusal, "node-3 does not answer");
     }
+    let error = |cluster: &Cluster, line: &str| {
+        ends(&operator(cluster, &format!("--output json {line}")), USAGE)
+    };
+    assert_has(&error(&cluster, &submit), r#""code":"no_quorum""#);
     ok(&operator(&cluster, &format!("{sign} --accept-lost-keys")));
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
 
@@ -42,6 +46,7 @@ fn needed_holder_cannot_leave_by_mistake() {
     cluster.wait_until_serving();
     // A node that serves from memory alone would not survive a restart.
     fs::remove_file(cluster.home("node-3/store/keys")).expect("the key file exists");
+    assert_has(&error(&cluster, &submit), r#""code":"invalid_input""#);
     let refusal = ends(&operator(&cluster, &submit), USAGE);
     assert_has(&refusal, "node-3 proves no share (disk-damaged)");
     ok(&operator(&cluster, &format!("{submit} --accept-lost-keys")));

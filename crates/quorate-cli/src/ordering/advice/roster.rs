@@ -5,7 +5,10 @@ use crate::{
     error::{Failure, code},
     io::output::count,
 };
-use quorate_client::admin::{KeyAtRisk, RosterChangeError as Refusal};
+use quorate_client::{
+    admin::{KeyAtRisk, RosterChangeError as Refusal},
+    error_codes::{Diagnostic, NO_QUORUM},
+};
 use quorate_types::PartyName;
 
 impl From<Refusal> for Failure {
@@ -19,6 +22,9 @@ impl From<Refusal> for Failure {
             }
             Refusal::LossUnknown(cause) => {
                 return Self::with_code(cause.exit_code(), message).diagnosed(cause.diagnostic());
+            }
+            Refusal::LosesKeys { may_pass: true, .. } => {
+                return Self::usage(message).diagnosed(Diagnostic::new(&NO_QUORUM));
             }
             Refusal::Obstructed(_) => code::REFUSED,
             Refusal::BadChain(_) => code::VERIFICATION,

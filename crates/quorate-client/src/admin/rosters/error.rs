@@ -69,6 +69,8 @@ pub enum RosterChangeError {
         keys: Vec<KeyAtRisk>,
         /// Each member that stays and does not count, with the reason.
         reasons: Vec<String>,
+        /// Whether the return of members that stay could end the risk.
+        may_pass: bool,
     },
     /// A renewal would be unsafe, or could not finish. The text names the way forward.
     #[error("{0}")]

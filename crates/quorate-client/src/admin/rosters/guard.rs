@@ -51,7 +51,7 @@ impl Admin<'_> {
         let reasons = (risks.reasons.iter())
             .map(|(node, reason)| format!("{} {reason}", node_names(roster, [node])))
             .collect();
-        Err(RosterChangeError::LosesKeys { keys: risks.keys, reasons })
+        Err(RosterChangeError::LosesKeys { keys: risks.keys, reasons, may_pass: !risks.is_lasting })
     }
 }
 
@@ -76,6 +76,8 @@ struct Risks {
     without_spare: Vec<KeyAtRisk>,
     /// The members that stay and do not count, with the reason.
     reasons: BTreeMap<NodeIndex, String>,
+    /// Whether a version would be lost even if every member that is offline came back.
+    is_lasting: bool,
     /// The hybrid keys that can wrap now, and afterwards only unwrap.
     read_only: Vec<String>,
     obstacles: Obstacles,
@@ -137,6 +139,11 @@ impl Risks {
             return self.without_spare.push(version);
         }
         self.keys.push(version);
+        let unproven = result.failed.iter().filter(|(_, loss)| !loss.is_certain());
+        let possible = result.proven.iter().chain(unproven.map(|(node, _)| node)).filter(|node| {
+            !leaves(node) && obstacles.get(node.get().into()) != Some(Obstacle::Barred)
+        });
+        self.is_lasting |= possible.count() < result.threshold;
         for node in result.proven.iter().chain(result.failed.keys()).filter(|node| !leaves(node)) {
             let reason = match (result.failed.get(node), obstacles.get(node.get().into())) {
                 (Some(Loss::Departed), _) | (None, None) => continue,
