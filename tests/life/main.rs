@@ -131,6 +131,18 @@ fn lifted_freeze_stays_lifted_after_recoveries() {
 
 #[test]
 #[ignore = "long"]
+fn late_disks_revive_no_ended_rule() {
+    passes("late-ended-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn renewal_after_a_recovery_minds_a_frozen_member() {
+    passes("recovered-frozen");
+}
+
+#[test]
+#[ignore = "long"]
 fn new_node_revives_no_destroyed_key() {
     passes("destroyed");
 }

@@ -2,8 +2,10 @@
 
 use super::Snapshot;
 use crate::decision::Stamp;
+use quorate_recovery::is_move;
 use quorate_types::{
-    Action, Committee, CreateKey, Hash, KeyVersion, Order, Repeat, RotateKey, SetAccess, schedule,
+    Action, Committee, CreateKey, Hash, KeyVersion, Order, Repeat, RotateKey, SetAccess, Terms,
+    schedule, sequel,
 };
 use std::collections::BTreeMap;
 
@@ -80,7 +82,11 @@ impl Key {
                 if !schedule::is_same_place(&terms.committee, &to.committee) {
                     version.moved = Some(stamp);
                 }
-                (terms.committee, terms.q) = (to.committee.clone(), to.q);
+                // A recovery allows as many absences as it can, and the next move returns to these.
+                let ordered = Action::CreateKey(terms.clone());
+                let ordered = Terms::from_action(&ordered).filter(|_| is_move(order));
+                terms.q = ordered.map_or(to.q, |ordered| sequel::receipts(&ordered, &to.committee));
+                terms.committee = to.committee.clone();
                 terms.danger_concentrated = to.danger_concentrated;
                 terms.acknowledge_fragile = to.acknowledge_fragile;
                 (version.refresh, version.number) = (to.repeat, to.first_number);

@@ -74,6 +74,14 @@ impl Survey {
         can_tell.then(|| self.include_honest(self.tally.nodes(posting, Holds::Whole), None))
     }
 
+    /// Returns whether `t` of a key's holders, present or former, acknowledge that a rule about it has
+    /// passed. So many could use the key without any rule. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_passed_at_holders(&self, posting: &Hash, key: &KeyName) -> bool {
+        self.include_honest(self.tally.nodes(posting, Holds::Whole), Some(key))
+    }
+
     /// Returns whether nodes have provably applied an order. Not a stable interface.
     #[doc(hidden)]
     #[must_use]

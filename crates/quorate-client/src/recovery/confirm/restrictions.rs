@@ -181,23 +181,26 @@ fn in_force(
     mut frames: Vec<Lasting>,
 ) -> Vec<Arc<VerifiedPosting>> {
     let plan = recovery.plan();
+    let adopted = |notice: &Notice| {
+        key_of(notice).filter(|key| plan.choices().adopted.contains(key)).cloned()
+    };
     for frame in &mut frames {
+        let (hash, posting) = (frame.signed.hash(), Posting::from_bytes(&frame.signed.0.body));
+        let notice = posting.as_ref().ok().map(|posting| &posting.notice);
         // A mandate is only listed, so a source's word will do.
-        let is_mandate = Posting::from_bytes(&frame.signed.0.body)
-            .is_ok_and(|posting| matches!(posting.notice, Notice::Mandate(_)));
-        frame.has_passed = is_mandate && frame.has_passed
-            || plan.survey().has_passed(&frame.signed.hash()).unwrap_or(frame.has_passed);
+        frame.has_passed = matches!(notice, Some(Notice::Mandate(_))) && frame.has_passed
+            || plan.survey().has_passed(&hash).unwrap_or(frame.has_passed)
+            // Today's nodes have never held an adopted key, and know nothing of its rules.
+            || notice.and_then(adopted).is_some_and(|key| plan.survey().has_passed_at_holders(&hash, &key));
     }
     let is_earlier = |at: u32| at < plan.roster().version && last_recovery(cluster, at) == at;
     let confirmed = lasting::confirmed_recovery(cluster, &frames, is_earlier);
     // That confirmation has passed over the keys that it left out.
-    let is_adopted =
-        |notice: &Notice| key_of(notice).is_some_and(|key| plan.choices().adopted.contains(key));
     frames.retain(|frame| {
         Posting::from_bytes(&frame.signed.0.body).is_ok_and(|posting| {
             posting.roster_version >= confirmed
                 || matches!(posting.notice, Notice::Thaw(_))
-                || is_adopted(&posting.notice)
+                || adopted(&posting.notice).is_some()
         })
     });
     lasting::in_force_by(cluster, &frames, now(), |end| plan.survey().has_passed(end) == Some(true))
