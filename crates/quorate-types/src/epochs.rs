@@ -7,3 +7,4 @@ pub mod context;
 pub mod dealing;
 #[doc(hidden)]
 pub mod schedule;
+pub mod sequel;

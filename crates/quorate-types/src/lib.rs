@@ -137,13 +137,13 @@ pub use encoding::{armor, codec, text};
 pub use epochs::absence;
 #[doc(hidden)]
 pub use epochs::schedule;
+#[doc(hidden)]
+pub use epochs::sequel;
 pub use epochs::{certificate, context, dealing};
 pub use identity::{client_card, keyfile, paper, pass, signed};
 pub use log::{audit_entry, digests, log_receipt, log_statement, tally, uses};
 #[doc(hidden)]
 pub use orders::mandate;
-#[doc(hidden)]
-pub use orders::sequel;
 pub use orders::{
     access, action, cluster_bundle, demands, export, fork, group, history, import, key_state,
     order, order_buckets, reshare, rights, rotate, terms, version_deletion,

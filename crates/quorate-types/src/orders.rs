@@ -16,6 +16,5 @@ pub mod order_buckets;
 pub mod reshare;
 pub mod rights;
 pub mod rotate;
-pub mod sequel;
 pub mod terms;
 pub mod version_deletion;
