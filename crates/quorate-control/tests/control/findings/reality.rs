@@ -101,12 +101,14 @@ impl Reality {
             }),
         };
         let is_hybrid = orders.rules.as_ref().unwrap().is_hybrid;
-        for (name, key) in self.keys() {
+        // A key that was retired on purpose needs neither users nor new versions.
+        let is_retired = |name: &KeyName| orders.state(name).unwrap().disabled == Disabled::All;
+        for (name, key) in self.keys().filter(|(name, _)| !is_retired(name)) {
             let has_user = orders.access(name).unwrap().grants.iter().any(|grant| {
                 let fits = |value| grant.required.iter().flat_map(|r| &r.value).all(|v| v == value);
                 can_call(&grant.to) && world::VALUES.into_iter().any(fits)
             });
-            if !has_user && orders.state(name).unwrap().disabled != Disabled::All {
+            if !has_user {
                 return Some("a key that nobody can use");
             }
             if is_hybrid && key.rotation.iter().any(|rotation| rotation.schedule.times > 0) {
@@ -120,7 +122,8 @@ impl Reality {
                 return Some("a mandate under which no key can be created");
             }
         }
-        let fault = (!self.faults.is_empty()).then_some("a fault");
+        let is_harmless = |f: &Fault| matches!(f, Fault::RotationOver(name) if is_retired(name));
+        let fault = (!self.faults.iter().all(is_harmless)).then_some("a fault");
         fault.or((!self.can_restore()).then_some("a key that cannot be restored"))
     }
 
