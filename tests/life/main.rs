@@ -131,6 +131,12 @@ fn lifted_freeze_stays_lifted_after_recoveries() {
 
 #[test]
 #[ignore = "long"]
+fn gain_awaits_the_proof_of_its_rule() {
+    passes("unproven-rule");
+}
+
+#[test]
+#[ignore = "long"]
 fn late_disks_revive_no_ended_rule() {
     passes("late-ended-rule");
 }

@@ -58,6 +58,7 @@ impl Life {
         if plan.decisions.contains(&StartBackups) {
             self.generation = self.steps.len();
         }
+        let mut is_proven = true;
         match course {
             Course::Crash(node) => self.approve_during_crash(&plan, node)?,
             _ if plan.is_staged => {
@@ -65,10 +66,13 @@ impl Life {
                 self.eventually(|life| life.check_interim(&plan))?;
                 self.see_through()?;
             }
-            _ => self.approve_plan(&plan, id)?,
+            _ => is_proven = self.approve_plan(&plan, id)?,
         }
         self.expect_plan(&plan);
         self.model.take_plan(&plan, course);
+        if !is_proven {
+            self.release_gains(&plan)?;
+        }
         self.eventually(|life| life.check_applied(&plan))
     }
 
@@ -94,8 +98,9 @@ impl Life {
         Ok(())
     }
 
-    fn approve_plan(&mut self, plan: &Forecast, id: Option<String>) -> Result {
-        let Some(id) = id else { return Ok(()) };
+    /// Returns false if offline nodes leave the plan without its proof.
+    fn approve_plan(&mut self, plan: &Forecast, id: Option<String>) -> Result<bool> {
+        let Some(id) = id else { return Ok(true) };
         let waiting = match plan.decisions[..] {
             [only] if self.model.must_wait(only) => Some(only),
             _ => None,
@@ -116,7 +121,27 @@ impl Life {
             let id = self.eventually(|life| life.newly_waiting(decision))?;
             self.waiting.push((decision, id));
         }
-        Ok(())
+        Ok(ran.code != UNPROVEN)
+    }
+
+    /// Access under a new approval rule is given only once that rule is proven, since offline nodes
+    /// would serve it without approvals. Operators bring those nodes back, and apply the file again.
+    fn release_gains(&mut self, plan: &Forecast) -> Result {
+        let has = |is_meant: fn(&Decision) -> bool| plan.decisions.iter().any(is_meant);
+        if !has(|d| matches!(d, RequireApproval(..))) || !has(|d| matches!(d, Join(_) | Grant(..)))
+        {
+            return Ok(());
+        }
+        for step in self.model.away.iter().map(Step::Start).collect::<Vec<_>>() {
+            if self.model.is_possible(step) {
+                self.act(step)?;
+            }
+        }
+        let mut ran = self.apply_as(0);
+        if ran.json()["stage"] == "open" {
+            ran = self.apply_as(1);
+        }
+        ran.exits(self.done(Seal)).map(drop)
     }
 
     /// Kills a node while the last signer's command submits the plan.
