@@ -204,6 +204,24 @@ fn reader_is_warned_like_an_operator() {
 
 #[test]
 #[ignore = "long"]
+fn staged_grant_follows_the_proof_of_its_approval_rule() {
+    passes("staged-outage");
+}
+
+#[test]
+#[ignore = "long"]
+fn signers_are_warned_of_a_halted_node_that_is_offline() {
+    passes("silent-halted-node");
+}
+
+#[test]
+#[ignore = "long"]
+fn confirmation_misses_no_withdrawal_that_was_applied() {
+    passes("regranted-in-recovery");
+}
+
+#[test]
+#[ignore = "long"]
 fn guards_run_again_after_the_wait() {
     passes("guarded-renewal");
 }

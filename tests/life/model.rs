@@ -61,6 +61,8 @@ pub(crate) struct Model {
     suspects: Nodes,
     /// The nodes that have made no next identity since that halt.
     copied: Nodes,
+    /// Those of them whose next identity no roster named at that halt. Only the node knows its age.
+    unnamed: Nodes,
     /// The end of each node's canary. A withdrawal ends it immediately.
     canaries: BTreeMap<Node, Hours>,
     pub(crate) renewal: Option<Renewal>,

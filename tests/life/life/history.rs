@@ -7,7 +7,7 @@ use crate::{
     world::{ARCHIVES, list, text},
 };
 use serde_json::Value;
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, path::Path};
 
 /// What the test knows of the past without any log.
 #[derive(Default)]
@@ -87,6 +87,10 @@ impl Life {
         // Without any log, no answer may pass for "nobody".
         self.world.quorate(&self.operator(), "order list --from missing").exits(&[6])?;
         self.world.quorate(&self.operator(), "audit query --from missing").exits(&[1])?;
+        // Nodes that were lost within seconds have archived nothing, and their successors may not have yet.
+        if !has_checkpoint(&self.world.path(ARCHIVES)) {
+            return self.find(&format!("--from {ARCHIVES}"), &[1]).map(drop);
+        }
         let archived = self.find(&format!("--from {ARCHIVES}"), &[0, 6])?;
         check_admitted(&all, &archived)?;
         self.check_alteration(&archived)
@@ -134,6 +138,11 @@ impl Life {
         let line = format!("audit find sought {options}");
         Ok(self.world.quorate(&self.operator(), &line).exits(codes)?.json())
     }
+}
+
+fn has_checkpoint(path: &Path) -> bool {
+    let mut entries = fs::read_dir(path).into_iter().flatten().flatten();
+    path.ends_with("checkpoint") || entries.any(|entry| has_checkpoint(&entry.path()))
 }
 
 fn uses(found: &Value) -> impl Iterator<Item = &Value> {

@@ -64,14 +64,14 @@ impl Life {
             _ if plan.is_staged => {
                 self.apply_as(1).exits(&[self.done(Seal), &[WAITS]].concat())?;
                 self.eventually(|life| life.check_interim(&plan))?;
-                self.see_through()?;
+                self.see_through(&plan)?;
             }
             _ => is_proven = self.approve_plan(&plan, id)?,
         }
         self.expect_plan(&plan);
         self.model.take_plan(&plan, course);
-        if !is_proven {
-            self.release_gains(&plan)?;
+        if !is_proven && let Some(ran) = self.release_gains(&plan)? {
+            ran.exits(self.done(Seal))?;
         }
         self.eventually(|life| life.check_applied(&plan))?;
         self.end_guards(&plan)
@@ -84,7 +84,7 @@ impl Life {
         let has_joiner = self.model.waiting.iter().any(|w| matches!(w.decision, Join(_)));
         if has_rule && has_joiner && plan.blocked.is_empty() && self.model.is_possible(Step::Wait) {
             self.act(Step::Wait)?;
-            self.see_through()?;
+            self.see_through(plan)?;
         }
         Ok(())
     }
@@ -144,22 +144,24 @@ impl Life {
 
     /// Access under a new approval rule is given only once that rule is proven, since offline nodes
     /// would serve it without approvals. Operators bring those nodes back, and apply the file again.
-    fn release_gains(&mut self, plan: &Forecast) -> Result {
+    /// Returns that command's result; `None` if the plan has no such access.
+    fn release_gains(&mut self, plan: &Forecast) -> Result<Option<Ran>> {
         let has = |is_meant: fn(&Decision) -> bool| plan.decisions.iter().any(is_meant);
         if !has(|d| matches!(d, RequireApproval(..))) || !has(|d| matches!(d, Join(_) | Grant(..)))
         {
-            return Ok(());
+            return Ok(None);
         }
         for step in self.model.away.iter().map(Step::Start).collect::<Vec<_>>() {
             if self.model.is_possible(step) {
                 self.act(step)?;
             }
         }
-        let mut ran = self.apply_as(0);
-        if ran.json()["stage"] == "open" {
-            ran = self.apply_as(1);
-        }
-        ran.exits(self.done(Seal)).map(drop)
+        Ok(Some(self.apply_again()))
+    }
+
+    fn apply_again(&self) -> Ran {
+        let ran = self.apply_as(0);
+        if ran.json()["stage"] == "open" { self.apply_as(1) } else { ran }
     }
 
     /// Kills a node while the last signer's command submits the plan.
@@ -176,20 +178,20 @@ impl Life {
         self.eventually(|life| life.check_interim(plan))?;
         self.world.start_server(&home);
         self.wait_for_nodes()?;
-        self.see_through()
+        self.see_through(plan)
     }
 
     /// Waits and applies the file again, until nothing is left of its plan.
-    fn see_through(&mut self) -> Result {
+    fn see_through(&mut self, plan: &Forecast) -> Result {
         for _ in 0..=STAGES {
             if !self.model.cooling.is_empty() {
                 self.pass(WAIT)?;
                 self.model.pass(WAIT);
                 self.eventually(Self::check_nothing_is_due)?;
             }
-            let mut ran = self.apply_as(0);
-            if ran.json()["stage"] == "open" {
-                ran = self.apply_as(1);
+            let mut ran = self.apply_again();
+            if ran.code == UNPROVEN {
+                ran = self.release_gains(plan)?.unwrap_or(ran);
             }
             let ran = ran.exits(&[self.done(Seal), &[WAITS]].concat())?;
             if ran.code != WAITS && list(&ran.json()["waiting"]).next().is_none() {

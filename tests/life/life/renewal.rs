@@ -39,7 +39,14 @@ impl Life {
                 let ran = self.run_stage(stage, victim)?;
                 if before.obstacle(stage).is_some() {
                     return self.check_obstructed(&ran);
-                } else if stage == Stage::Propose {
+                }
+                let is_warned = victim.is_some() || ran.stderr.contains("is halted. Go on only if");
+                ensure!(
+                    is_warned || !before.warns_of_halt(stage),
+                    Shown,
+                    "no word of the halt: {ran:?}"
+                );
+                if stage == Stage::Propose {
                     self.notes.order = ran.ok()?.order()?;
                 } else if before.cools_off(stage) {
                     self.note_announcement(&ran.exits(&[WAITS])?)?;
@@ -169,6 +176,11 @@ impl Life {
             if !is_closed {
                 check_refused(&ran)?;
             }
+        }
+        if self.model.has_revived_mandate(before) {
+            let seen = fs::read_to_string(self.world.path("transcript"))?;
+            let is_told = seen.contains("is paused, since its signers have left; these signatures");
+            ensure!(is_told, Shown, "a paused mandate is renewed, and no signer was told");
         }
         self.open_applications()?;
         self.wait_for_nodes()?;

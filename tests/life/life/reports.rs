@@ -57,11 +57,12 @@ impl Life {
             format!("quorate --home {} audit export --cursor feed.cursor", self.operator());
         for line in self.world.run(&export).exits(&[0, 6])?.stdout.lines() {
             let event: Value = serde_json::from_str(line).unwrap_or_default();
-            let found = self.expected.iter().position(|(name, id)| {
+            let fitting = self.expected.iter().enumerate().filter(|(_, (name, id))| {
                 (event["event"] == *name || event["operation"] == *name)
                     && id.as_ref().is_none_or(|id| text(&event["id"]).starts_with(id))
             });
-            if let Some(found) = found {
+            // An event that is expected by its ID must not pass for one of which only the kind is known.
+            if let Some((found, _)) = fitting.min_by_key(|(_, (_, id))| id.is_none()) {
                 self.expected.remove(found);
             }
         }

@@ -6,7 +6,7 @@ use super::{
 use crate::step::{
     Committee,
     Decision::{self, *},
-    Grantee, Name, Node, Nodes, Party, Scheme, Scope, Target,
+    Grantee, Name, Node, Nodes, Party, Scheme, Scope, Stage, Target,
 };
 
 impl Model {
@@ -199,6 +199,10 @@ impl Model {
         match decision {
             Freeze(Target::Dealings(node)) | FreezeAlone(Target::Dealings(node)) => {
                 (self.suspects, self.copied) = (self.suspects.with(node), self.copied.with(node));
+                let is_named = self.waiting.iter().any(|w| w.decision == RenewNode(node))
+                    || self.renewal.is_some_and(|r| r.node == node && r.next != Stage::Propose);
+                self.unnamed =
+                    if is_named { self.unnamed.without(node) } else { self.unnamed.with(node) };
             }
             RemoveNode(node) | ReplaceNode(node) | RenewNode(node) => {
                 self.suspects = self.suspects.without(node);

@@ -120,7 +120,13 @@ impl Model {
     }
 
     pub(super) fn is_next_identity_halted(&self, node: Node) -> bool {
-        self.halted().and(self.copied).has(node)
+        self.halted().and(self.copied).minus(self.unnamed.and(self.away)).has(node)
+    }
+
+    /// Returns whether the signer of a stage must be warned of a halt, since no check can stop it.
+    pub(crate) fn warns_of_halt(&self, stage: Stage) -> bool {
+        matches!(stage, Stage::Propose | Stage::Approve)
+            && self.guarded(stage).is_some_and(|node| self.halted().and(self.copied).has(node))
     }
 
     pub(crate) fn has_bad_canary(&self, node: Node) -> bool {
@@ -222,6 +228,12 @@ impl Model {
 
     pub(crate) fn has_sequel(&self) -> bool {
         self.successors().count() > 0 || self.can_mandate_follow()
+    }
+
+    /// Returns whether the mandate is in force again, although its signers had left in `before`.
+    pub(crate) fn has_revived_mandate(&self, before: &Self) -> bool {
+        let is_signed = |model: &Self| model.mandate.as_ref().map(|m| model.is_quorum(&m.signers));
+        (is_signed(before), is_signed(self)) == (Some(false), Some(true))
     }
 
     fn can_mandate_follow(&self) -> bool {

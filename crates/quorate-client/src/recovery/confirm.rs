@@ -196,6 +196,7 @@ impl Review {
         let mut partly_signed =
             partly_signed::find(&operator.cluster(), &found, plan.survey().orders());
         partly_signed.retain(|found| !plan.survey().is_about_namesake(&found.order));
+        partly_signed::drop_applied(&mut partly_signed, operator, recovery).await?;
         let confirmations = folder.confirmations(recovery, &operator.cluster());
         confirmations.into_iter().for_each(|frames| found.append(frames));
         let mut file = plan.sources(folder.plan_file()?)?;

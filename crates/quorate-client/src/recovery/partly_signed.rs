@@ -3,9 +3,9 @@
 //! Later signers may have completed and submitted one. No node takes this copy, so operators must
 //! order it again.
 
-use crate::disk::withdrawals::is_withdrawal;
+use crate::{disk::withdrawals::is_withdrawal, error::Error, operator::Operator};
 use quorate_crypto::hash::Label;
-use quorate_recovery::Remains;
+use quorate_recovery::{Recovery, Remains};
 use quorate_types::{Cluster, Format, Hash, Order, SignedOrder, VerifiedOrder, order::order_hash};
 use std::collections::BTreeMap;
 
@@ -40,6 +40,22 @@ pub(super) fn find<'a>(
     whole.extend(known.map(|order| order.action.clone()));
     found.retain(|_, order| !whole.contains(&order.action));
     found.into_iter().map(|(hash, order)| PartlySigned { hash, order }).collect()
+}
+
+/// Leaves out those that other signers have completed since the recovery, and that the new nodes have
+/// applied. If one no longer shows in their values, operators have knowingly replaced it.
+pub(super) async fn drop_applied(
+    found: &mut Vec<PartlySigned>,
+    operator: &Operator,
+    recovery: &Recovery,
+) -> Result<(), Error> {
+    let since = recovery.decree().decree().roster_version;
+    let later = found.iter().filter(|found| found.order.roster_version >= since);
+    let holders = operator.acknowledgements(&Vec::from_iter(later.map(|found| found.hash))).await?;
+    let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
+    let needed = moves.map(|to| to.committee.threshold().as_usize()).max().unwrap_or(usize::MAX);
+    found.retain(|found| holders.get(&found.hash).is_none_or(|nodes| nodes.len() < needed));
+    Ok(())
 }
 
 fn has_signer(cluster: &Cluster, signed: &SignedOrder, order: &Order) -> bool {
