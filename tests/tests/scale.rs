@@ -1,6 +1,7 @@
 //! Keys that live on five of many nodes.
 #![allow(clippy::unwrap_used)] // a test
 
+mod age;
 mod board;
 mod commands;
 mod mandates;

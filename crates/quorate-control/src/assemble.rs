@@ -57,7 +57,7 @@ pub struct Listed {
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
     pub answered: Nodes,
-    /// Of a key's reshares, nodes list only the newest.
+    /// Nodes leave out superseded reshares and schedules. Earlier releases list only a key's newest reshare.
     pub orders: BTreeMap<Hash, Nodes>,
     pub versions: BTreeMap<KeyName, BTreeMap<KeyVersion, Nodes>>,
     /// The settings that an unlisted order narrows, by the nodes' unsigned word.

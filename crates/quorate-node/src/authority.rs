@@ -9,7 +9,7 @@ pub(crate) mod answers;
 pub(crate) mod consent;
 pub(crate) mod hybrid;
 pub(crate) mod inheritance;
-mod inventory;
+pub(crate) mod inventory;
 pub(crate) mod mandated;
 pub(crate) mod modulus;
 pub(crate) mod moves;

@@ -388,7 +388,9 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
 
 fn put_step(orders: &Orders, batch: Batch, step: &Step) -> Result<Batch, StoreError> {
     let batch = unlogged::mark(&*orders.local.store, batch, &step.audit);
-    records::put_changes(batch, &step.persist, || orders::next_sequence(orders))
+    records::put_changes(&*orders.local.store, batch, &step.persist, || {
+        orders::next_sequence(orders)
+    })
 }
 
 fn commit(log: &AuditLog, batch: Batch) -> Result<(), StoreError> {

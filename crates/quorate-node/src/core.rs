@@ -90,7 +90,8 @@ impl Core {
         let log = Arc::new(AuditLog::new(&local));
         let cosigner = Arc::new(Cosigner::new(&local, &log));
         let access = Arc::new(Access::new(&local));
-        let keys = Arc::new(Keys::new(&local, evaluator, life.this.boot, limits.cached_keys));
+        let keys =
+            Arc::new(Keys::new(&local, &journal, evaluator, life.this.boot, limits.cached_keys));
         let authority = Arc::new(Authority::new(&local, &access, &keys));
         let quarantine = Arc::new(Quarantine::begin(&local, &keys, &authority, life)?);
         let custody = Arc::new(Custody::new(&local, &access, &keys, &quarantine));

@@ -14,7 +14,7 @@ use quorate_store::{
 };
 use quorate_types::{Grantee, KeyName, Part, Reader, Revised};
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Range,
     sync::{Arc, Mutex},
 };
@@ -43,6 +43,8 @@ struct Recent {
     end: u64,
     /// The commits about orders or keys.
     commits: u64,
+    /// The versions whose records have changed since [`Journal::take_versions`], if that was ever called.
+    versions: Option<BTreeSet<Vec<u8>>>,
 }
 
 impl Journal {
@@ -66,6 +68,12 @@ impl Journal {
         let count = usize::try_from(recent.end.checked_sub(from)?).ok()?;
         let first = recent.changes.len().checked_sub(count)?;
         Some(recent.changes.range(first..).take(limit).cloned().collect())
+    }
+
+    /// Returns the versions whose epochs, attempts or certificates have changed since the last call,
+    /// each as the key of its [`tag::EPOCHS`] record.
+    pub(crate) fn take_versions(&self) -> BTreeSet<Vec<u8>> {
+        lock(&self.recent).versions.replace(BTreeSet::new()).unwrap_or_default()
     }
 
     /// Returns what a batch is about to change; `None` if that may be any key.
@@ -107,9 +115,12 @@ impl Journal {
         Ok(grants.into_iter().map(|g| Grantee::Client { client: g.client, name: g.name }).collect())
     }
 
-    fn note(&self, changes: Option<Vec<Change>>) {
+    fn note(&self, changes: Option<Vec<Change>>, versions: Vec<Vec<u8>>) {
         let mut recent = lock(&self.recent);
         recent.commits += 1;
+        if let Some(known) = &mut recent.versions {
+            known.extend(versions);
+        }
         let Some(changes) = changes else {
             // No earlier cursor continues across this gap.
             recent.changes.clear();
@@ -126,6 +137,15 @@ impl Journal {
 /// Reads the key's name with which the rest of a record's key begins.
 fn name_in(rest: &[u8]) -> Option<KeyName> {
     KeyName::new(std::str::from_utf8(rest.split(|byte| *byte == 0).next()?).ok()?).ok()
+}
+
+fn version_of((tree, place): (Tree, &[u8])) -> Option<Vec<u8>> {
+    let version = match (tree, place) {
+        (Tree::Records, [tag::EPOCHS | tag::BIRTH | tag::NEWEST, version @ ..]) => version,
+        (Tree::Records, [tag::ATTEMPT, version @ .., _, _, _, _, _, _, _, _]) => version,
+        _ => return None,
+    };
+    Some(records::tagged(tag::EPOCHS, version))
 }
 
 /// Returns whether a record can change a list of orders, keys or schedules.
@@ -154,9 +174,10 @@ impl Store for Journal {
             return self.store.commit(batch);
         }
         let changes = self.changes_of(&batch);
+        let versions = batch.places().filter_map(version_of).collect();
         self.store.commit(batch)?;
         // After the commit, so that a reader of the change finds it; before anybody acknowledges it.
-        self.note(changes);
+        self.note(changes, versions);
         Ok(())
     }
 

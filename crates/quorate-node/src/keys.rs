@@ -21,7 +21,7 @@ pub(crate) mod signing;
 pub(crate) use cache::{KeyCache, MAX_SERVED, ReadyKey, Share, ShareKind};
 pub(crate) use ready::load_key;
 
-use crate::{local::Local, records, sync::lock};
+use crate::{journal::Journal, local::Local, records, sync::lock};
 use committees::CommitteeCache;
 use evaluator::Evaluator;
 use holding::Holding;
@@ -54,6 +54,7 @@ pub(crate) struct Keys {
 impl Keys {
     pub(crate) fn new(
         local: &Arc<Local>,
+        journal: &Arc<Journal>,
         evaluator: Arc<dyn Evaluator>,
         boot: BootId,
         cached_keys: usize,
@@ -67,7 +68,7 @@ impl Keys {
             pairing: ecdsa::Pairing::new(local),
             committees: CommitteeCache::default(),
             outlooks: Outlooks::default(),
-            renewals: Renewals::default(),
+            renewals: Renewals::new(Arc::clone(journal)),
             shareless: Mutex::default(),
             served: Mutex::default(),
             threshold: Mutex::default(),

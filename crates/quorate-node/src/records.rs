@@ -7,6 +7,7 @@ mod buckets;
 mod clients;
 pub(crate) mod former;
 pub(crate) mod index;
+pub(crate) mod live;
 mod orders;
 mod permits;
 mod rosters;

@@ -27,6 +27,8 @@ mod history;
 mod inbox;
 mod inquiry;
 mod item_digests;
+mod key_cache;
+mod live;
 mod mandates;
 mod metrics;
 mod news;

@@ -183,6 +183,20 @@ impl Batch {
         })
     }
 
+    /// Returns the public record that it leaves at a key: `Some(None)` if it removes that, and `None` if
+    /// it does not touch it. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record(&self, wanted: Tree, place: &[u8]) -> Option<Option<&[u8]>> {
+        self.changes.iter().rev().find_map(|change| match change {
+            Change::Put { tree, key, value } if (*tree, &key[..]) == (wanted, place) => {
+                Some(Some(&value[..]))
+            }
+            Change::Delete { tree, key } if (*tree, &key[..]) == (wanted, place) => Some(None),
+            _ => None,
+        })
+    }
+
     pub(crate) fn changes(&self) -> &[Change] {
         &self.changes
     }

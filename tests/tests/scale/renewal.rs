@@ -39,7 +39,7 @@ fn cost(cluster: &Cluster, what: &str, work: impl FnOnce()) -> [f64; 2] {
 }
 
 /// Returns those of the commands that have ended, of the coordinator, and of each node.
-fn processor_seconds(cluster: &Cluster) -> Vec<f64> {
+pub(super) fn processor_seconds(cluster: &Cluster) -> Vec<f64> {
     // After the name come the process's own times at 11, and its children's at 13, in hundredths.
     let read = |process: &str, at: usize| {
         let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap();

@@ -52,17 +52,23 @@ impl Observer<'_> {
     async fn all_orders(&self) -> Result<(Vec<VerifiedOrder>, Inventory), Error> {
         let operator = self.operator;
         let (inventory, orders) =
-            tokio::join!(Box::pin(operator.holdings()), operator.history(&[Topic::All]));
+            tokio::join!(Box::pin(operator.holdings()), operator.history(&[Topic::Live]));
         let (inventory, mut orders) = (inventory?, orders?);
         // Orders may have arrived between the two readings, or be held by few nodes.
-        if unlisted(&inventory, &orders).len() > MAX_UNLISTED {
-            orders = operator.history(&[Topic::All]).await?;
+        for topic in [Topic::Live, Topic::All] {
+            if unlisted(&inventory, &orders).len() > MAX_UNLISTED {
+                add(&mut orders, operator.history(&[topic]).await?);
+            }
         }
         for hash in unlisted(&inventory, &orders).into_iter().take(MAX_UNLISTED) {
             let Some(order) = operator.shown_order(&hash).await? else { continue };
             if order.reshare().is_some() || operator.client().0.believes_order(&order).await? {
                 orders.push(order);
             }
+        }
+        let unsettled = unsettled(&inventory, &orders);
+        if !unsettled.is_empty() {
+            add(&mut orders, operator.history(&unsettled).await?);
         }
         // The end of a fork that no node holds must not make an order fall.
         orders.retain(|o| o.resolves().is_none() || inventory.orders.contains_key(&o.hash()));
@@ -138,6 +144,33 @@ fn unlisted(inventory: &Inventory, orders: &[VerifiedOrder]) -> Vec<Hash> {
         inventory.orders.keys().filter(|h| !known.contains(h)).copied().collect();
     missing.sort_by_key(|hash| std::cmp::Reverse(inventory.orders[hash].len()));
     missing
+}
+
+/// Returns the keys whose superseded orders are needed. Only a whole chain shows whether nodes that
+/// disagree are behind or on the sides of a fork, and which orders the end of a fork has dropped.
+fn unsettled(inventory: &Inventory, orders: &[VerifiedOrder]) -> Vec<Topic> {
+    let known =
+        BTreeSet::from_iter(orders.iter().map(VerifiedOrder::hash).chain([Hash::default()]));
+    let (mut with_gap, mut disputed) = (BTreeSet::new(), BTreeSet::new());
+    for order in orders {
+        let Some(key) = order.order().action.key() else { continue };
+        let is_chained = order.order().chain().is_some();
+        if is_chained && !known.contains(&order.order().predecessor) {
+            with_gap.insert(key);
+        }
+        let holders = inventory.orders.get(&order.hash()).filter(|_| is_chained);
+        if order.resolves().is_some() || holders.is_some_and(|nodes| *nodes != inventory.answered) {
+            disputed.insert(key);
+        }
+    }
+    with_gap.intersection(&disputed).map(|key| Topic::Key((*key).clone())).collect()
+}
+
+/// Adds orders to a list that has each once, oldest first.
+fn add(orders: &mut Vec<VerifiedOrder>, further: Vec<VerifiedOrder>) {
+    orders.extend(further);
+    orders.sort_by_cached_key(|order| (order.order().issued_at, std::cmp::Reverse(order.hash())));
+    orders.dedup_by_key(|order| order.hash());
 }
 
 fn listed(orders: Vec<VerifiedOrder>) -> Vec<Listed> {

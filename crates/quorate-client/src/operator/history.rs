@@ -86,7 +86,11 @@ impl Operator {
             self.ask_parties(|party| async move {
                 let mut found = Found::default();
                 for topics in topics.chunks(MAX_TOPICS) {
-                    match self.read_pages(&party, topics, bounds).await {
+                    let mut part = self.read_pages(&party, topics, bounds).await;
+                    if topics.contains(&Topic::Live) && part.as_ref().is_err_and(lacks_topic) {
+                        part = self.read_pages(&party, &[Topic::All], bounds).await;
+                    }
+                    match part {
                         Ok(part) => {
                             found.orders.extend(part.orders);
                             found.has_unregistered |= part.has_unregistered;
@@ -141,6 +145,12 @@ impl Operator {
         }
         Ok(found)
     }
+}
+
+/// Returns whether a party, or half of the nodes behind it, may be of a release without a topic.
+fn lacks_topic(error: &Error) -> bool {
+    let kinds = [FaultKind::InvalidArgument, FaultKind::Unimplemented];
+    matches!(error, Error::Party { fault, .. } if kinds.contains(&fault.kind))
 }
 
 /// The largest page that parties send.

@@ -166,10 +166,15 @@ fn key(
     (key.is_mandated, key.fork) = (first.is_mandated, fork);
     orders.retain(|order| is_credible(&order.holders, silent));
     let followed = BTreeSet::from_iter(orders.iter().map(|o| o.listed.link.order.predecessor));
+    let schedules = orders.iter().filter(|o| matches!(o.action(), Action::RotateKey(_)));
+    let latest = schedules.filter_map(|o| Terms::stated(o.action())).map(|t| t.first_number).max();
     for applied in &orders {
         let (order, stamp) = (&applied.listed.link.order, Stamp::from(&applied.listed.link));
         // The end of a schedule has no epoch numbers, so only its chain shows that it is the latest.
-        if !matches!(order.action, Action::RotateKey(_)) || !followed.contains(&stamp.order) {
+        // The direct successor of an earlier schedule may be superseded, and not listed.
+        let is_earlier = followed.contains(&stamp.order)
+            || Terms::stated(&order.action).is_some_and(|terms| Some(terms.first_number) < latest);
+        if !matches!(order.action, Action::RotateKey(_)) || !is_earlier {
             key.apply(order, stamp);
         }
         key.is_mandated |= applied.listed.is_mandated;

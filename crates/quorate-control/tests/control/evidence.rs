@@ -163,6 +163,10 @@ fn last_order_of_a_schedule_decides() {
         let running = seen.running_rotation(seen.key(&create.name).unwrap());
         assert_eq!(running.map_or(0, |rotation| rotation.schedule.times), times);
     }
+    // Nodes do not list a superseded order, and the one before it is still not the last.
+    held.remove(2);
+    let seen = observe(&reports(&held, &ALL));
+    assert_eq!(seen.running_rotation(seen.key(&create.name).unwrap()), None);
 }
 
 #[test]

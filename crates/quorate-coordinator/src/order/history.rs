@@ -160,7 +160,9 @@ impl NodeOrders {
 /// Sends the reader to the list of all orders while half of the nodes run an earlier release. Fewer
 /// count as absent, or one liar could make every command read everything.
 fn check_release(answers: usize, failures: &[(NodeIndex, Fault)]) -> Result<(), Fault> {
-    let earlier = failures.iter().filter(|(_, f)| f.kind == FaultKind::Unimplemented).count();
+    // A node of an earlier release calls a newer topic invalid.
+    let is_earlier = |kind| matches!(kind, FaultKind::Unimplemented | FaultKind::InvalidArgument);
+    let earlier = failures.iter().filter(|(_, fault)| is_earlier(fault.kind)).count();
     if earlier > 0 && earlier >= answers {
         return Err(Fault::new(FaultKind::Unimplemented, "the nodes keep no index of orders"));
     }

@@ -14,7 +14,7 @@ use quorate_types::{
     Cluster, Format, Hash, Revised,
     authority::{
         About, Acknowledgement, Holds, Query,
-        query::{Committees, MAX_BESIDE, ValueReport},
+        query::{Committees, LIVE_CURSOR, MAX_BESIDE, ValueReport},
     },
 };
 
@@ -48,8 +48,8 @@ fn sign(authority: &Authority, question: &[u8], query: &Query) -> Read<(Vec<u8>,
             (local.attest(question, report).to_bytes(), stored_orders(&*local.store, &named)?)
         }
         About::Inventory(cursor) => {
-            let narrowed =
-                if cursor.is_empty() { inventory::narrowed(&*local.store)? } else { Vec::new() };
+            let is_first = matches!(cursor[..], [] | [LIVE_CURSOR]);
+            let narrowed = if is_first { inventory::narrowed(&*local.store)? } else { Vec::new() };
             (local.attest(question, inventory::page(local, cursor)?).to_bytes(), narrowed)
         }
         About::Show(order) => {

@@ -1,16 +1,18 @@
-//! Lists, page by page, the orders and epochs that a seal must have for this node to keep them.
+//! Lists, page by page, the orders and epochs that a seal must have for this node to keep them, or those
+//! that a snapshot needs.
 
 use crate::{
     local::Local,
-    records::{self, Read, RecordError, is_held, tag},
+    records::{self, Read, RecordError, index, is_held, live, tag},
 };
 use quorate_store::{Record, Store, Tree};
 use quorate_types::{
     Action, Format, Hash, KeyRecord,
     authority::{
         belief::lineup,
-        query::{Entry, EpochEntry, Inventory, MAX_ENTRIES},
+        query::{Entry, EpochEntry, Inventory, LIVE_CURSOR, MAX_ENTRIES},
     },
+    history::{Position, Topic},
 };
 
 /// The records that an inventory reads, in its sequence.
@@ -23,15 +25,36 @@ const SOURCES: [(Tree, u8); 6] = [
     (Tree::Records, tag::HELD_NEWEST),
 ];
 
-/// Returns the page after a cursor, which is a position in [`SOURCES`] and a record's key.
-pub(super) fn page(local: &Local, cursor: &[u8]) -> Read<Inventory> {
+/// The records that follow the live orders in a snapshot's inventory.
+const AFTER_LIVE: [(Tree, u8); 3] =
+    [(Tree::Orders, tag::SLOT), (Tree::Records, tag::BIRTH), (Tree::Records, tag::NEWEST)];
+
+/// Returns the page after a cursor, which is the number of a source and a place in it.
+pub(crate) fn page(local: &Local, cursor: &[u8]) -> Read<Inventory> {
     let (first, mut after) = cursor.split_first().map_or((0, None), |(at, key)| (*at, Some(key)));
     let mut entries = Vec::new();
     let mut room = MAX_ENTRIES;
-    for (at, (tree, tag)) in (0..).zip(SOURCES).skip(first.into()) {
+    if first == LIVE_CURSOR {
+        let after = after.take().and_then(Position::from_slice);
+        let positions = index::positions(&*local.store, &Topic::Live, after, room)?;
+        for hash in positions.iter().map(Position::hash) {
+            entries.extend((!records::is_cut(&*local.store, &hash)?).then(|| listed(hash)));
+        }
+        room -= positions.len();
+        if let Some(last) = positions.last().filter(|_| room == 0) {
+            return Ok(Inventory { entries, next: records::tagged(first, &last.to_vec()) });
+        }
+    }
+    let (lowest, sources) =
+        if first < LIVE_CURSOR { (0, &SOURCES[..]) } else { (LIVE_CURSOR + 1, &AFTER_LIVE[..]) };
+    for (at, &(tree, tag)) in (lowest..).zip(sources).filter(|(at, _)| *at >= first) {
         let records = local.store.scan(tree, &[tag], after.take(), room)?;
         for record in &records {
             entries.extend(match tree {
+                // The reader fetches an order that is live again, and that the index has dropped.
+                Tree::Orders if tag == tag::SLOT => {
+                    live::newest(&*local.store, &record.0)?.map(listed)
+                }
                 Tree::Orders => order_entry(local, record)?,
                 _ => Some(epoch_entry(&*local.store, &record.1)?),
             });
@@ -49,6 +72,10 @@ pub(super) fn page(local: &Local, cursor: &[u8]) -> Read<Inventory> {
 pub(super) fn narrowed(store: &dyn Store) -> Read<Vec<Vec<u8>>> {
     let records = store.scan(Tree::Orders, &[tag::NARROWING], None, MAX_ENTRIES)?;
     Ok(records.iter().map(|(key, _)| key[1..].to_vec()).collect())
+}
+
+const fn listed(hash: Hash) -> Entry {
+    Entry { hash, is_held: false, epoch: None }
 }
 
 fn order_entry(local: &Local, (key, value): &Record) -> Read<Option<Entry>> {

@@ -30,15 +30,10 @@ pub(crate) fn check_step(
 }
 
 /// Returns a version that is not destroyed, and has the modulus of `create` for another purpose.
-/// This reads all orders, but decodes only those that contain the modulus.
 fn twin(store: &dyn Store, create: &CreateKey) -> Read<Option<CreateKey>> {
-    let Some(key) = create.rsa_public_key() else { return Ok(None) };
-    for listed in records::all_orders(store) {
-        let (_, signed) = listed?;
-        if !signed.0.body.windows(key.size()).any(|bytes| bytes == key.modulus()) {
-            continue;
-        }
-        if let Action::ImportKey(other) = records::parse_order(&signed)?.action
+    for position in records::index::imports(store, create)? {
+        if let Some(signed) = records::order(store, &position.hash())?
+            && let Action::ImportKey(other) = records::parse_order(&signed)?.action
             && create.is_twin_of(&other.create)
             && !states::is_destroyed(store, &other.create.name, other.create.version)?
         {

@@ -17,7 +17,7 @@ use quorate_types::{
     SetAccess,
 };
 use std::{
-    collections::HashMap,
+    collections::BTreeMap,
     sync::{Arc, Mutex},
 };
 
@@ -233,7 +233,9 @@ pub(crate) struct KeyCache {
 
 #[derive(Default)]
 struct Entries {
-    keys: HashMap<Id, (Arc<ReadyKey>, u64)>,
+    /// Each key with the number of its last use.
+    keys: BTreeMap<Id, (Arc<ReadyKey>, u64)>,
+    by_use: BTreeMap<u64, Id>,
     uses: u64,
     /// The number of invalidations so far.
     generation: u64,
@@ -254,12 +256,8 @@ impl KeyCache {
         let id = (name.clone(), version);
         let generation = {
             let mut entries = lock(&self.entries);
-            // The counter is a logical clock, by which `evict` finds the least recently used key.
-            entries.uses += 1;
-            let uses = entries.uses;
-            if let Some((key, used)) = entries.keys.get_mut(&id) {
-                *used = uses;
-                return Ok(Some(Arc::clone(key)));
+            if let Some(key) = entries.touch(&id) {
+                return Ok(Some(key));
             }
             entries.generation
         };
@@ -267,39 +265,48 @@ impl KeyCache {
         let Some(key) = load()?.map(Arc::new) else { return Ok(None) };
         let mut entries = lock(&self.entries);
         // After an invalidation during the load, the key may be stale and must not be cached.
-        if entries.generation == generation {
-            if entries.keys.len() >= self.max {
-                entries.evict();
+        if entries.generation == generation && entries.touch(&id).is_none() {
+            if entries.keys.len() >= self.max
+                && let Some((_, oldest)) = entries.by_use.pop_first()
+            {
+                entries.keys.remove(&oldest);
             }
-            let uses = entries.uses;
-            entries.keys.insert(id, (Arc::clone(&key), uses));
+            let used = entries.uses;
+            entries.by_use.insert(used, id.clone());
+            entries.keys.insert(id, (Arc::clone(&key), used));
         }
         Ok(Some(key))
     }
 
     /// Forgets all versions of a key: a ceremony or an order has changed it.
     pub(crate) fn forget(&self, name: &KeyName) {
-        let mut entries = lock(&self.entries);
+        let entries = &mut *lock(&self.entries);
         // A load that is under way sees the new generation, and does not cache its result.
         entries.generation += 1;
-        entries.keys.retain(|(n, _), _| n != name);
+        let own = entries.keys.range((name.clone(), KeyVersion::FIRST)..);
+        let own =
+            own.take_while(|(id, _)| id.0 == *name).map(|(id, (_, used))| (id.clone(), *used));
+        for (id, used) in own.collect::<Vec<_>>() {
+            entries.keys.remove(&id);
+            entries.by_use.remove(&used);
+        }
     }
 
     /// Forgets all versions of all keys.
     pub(crate) fn forget_all(&self) {
         let mut entries = lock(&self.entries);
-        entries.generation += 1;
-        entries.keys.clear();
+        *entries = Entries { generation: entries.generation + 1, ..Entries::default() };
     }
 }
 
 impl Entries {
-    /// Drops the least recently used key. The linear scan runs only after a miss in a full cache,
-    /// which has read the disk anyway.
-    fn evict(&mut self) {
-        let oldest = self.keys.iter().min_by_key(|(_, (_, used))| *used).map(|(id, _)| id.clone());
-        if let Some(id) = oldest {
-            self.keys.remove(&id);
-        }
+    /// Counts a use, and returns the key if it is cached.
+    fn touch(&mut self, id: &Id) -> Option<Arc<ReadyKey>> {
+        self.uses += 1;
+        let (key, used) = self.keys.get_mut(id)?;
+        let id = self.by_use.remove(used)?;
+        *used = self.uses;
+        self.by_use.insert(self.uses, id);
+        Some(Arc::clone(key))
     }
 }

@@ -33,11 +33,6 @@ impl CommitteeCache {
         self.changes.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Returns a number that grows with each such commit.
-    pub(crate) fn changes(&self) -> u64 {
-        self.changes.load(Ordering::SeqCst)
-    }
-
     /// Returns the distinct committees that are asked for; `None` if they are too many.
     pub(crate) fn get(
         &self,
@@ -49,7 +44,7 @@ impl CommitteeCache {
             Committees::Key(name) => read(store, records::versions_prefix(tag::EPOCHS, name)),
             Committees::All => {
                 let mut latest = lock(&self.latest);
-                let changes = self.changes();
+                let changes = self.changes.load(Ordering::SeqCst);
                 if let Some((_, known)) = latest.as_ref().filter(|(at, _)| *at == changes) {
                     return Ok(known.clone());
                 }

@@ -1,9 +1,10 @@
 //! Finds the shares whose committees have an identity that has left the roster, and so keep its
-//! renewal open. The same pass finds the hybrid version whose seating renewals will use up first, and
+//! renewal open. The same index shows the hybrid version whose seating renewals will use up first, and
 //! the RSA keys whose pieces a recovery has brought back.
 
-use super::{Keys, committees::has_dealt};
+use super::Keys;
 use crate::{
+    journal::Journal,
     records::{self, Read, RecordError, Scan, tag},
     sync::lock,
 };
@@ -17,21 +18,24 @@ use quorate_types::{
     share_proof::ShareId,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     path::PathBuf,
-    sync::{Mutex, OnceLock},
+    sync::{Arc, Mutex, OnceLock},
 };
 
 /// What the node keeps for its reports.
-#[derive(Default)]
 pub(crate) struct Renewals {
     /// The folder in which a renewal leaves the old home. A node without a home has none.
     pub(crate) former_home: OnceLock<PathBuf>,
-    /// The latest report, which takes a reading of every key, with the count of changes before it.
-    latest: Mutex<Option<(u64, RenewalReport)>>,
+    journal: Arc<Journal>,
+    index: Mutex<Option<Index>>,
 }
 
 impl Renewals {
+    pub(crate) fn new(journal: Arc<Journal>) -> Self {
+        Self { former_home: OnceLock::new(), journal, index: Mutex::default() }
+    }
+
     /// Returns whether the predecessor's home is still there. Another process erases it.
     pub(crate) fn has_former_home(&self) -> bool {
         self.former_home.get().is_some_and(|folder| folder.try_exists().unwrap_or(true))
@@ -48,61 +52,97 @@ pub(crate) fn answer(keys: &Keys, question: &[u8]) -> Result<Vec<u8>, Fault> {
     Ok(keys.local.attest(question, report).to_bytes())
 }
 
-/// Reports on the shares that the store has now.
+/// Reports on the shares that the store has now. Only the first report of a process reads every version.
 pub(crate) fn report(keys: &Keys) -> Read<RenewalReport> {
-    let mut latest = lock(&keys.renewals.latest);
+    let mut slot = lock(&keys.renewals.index);
     // The roster is read first, so that no share is missing which the node took under an older one.
-    let cluster = keys.local.cluster();
-    let changes = keys.committees.changes();
-    if let Some((at, known)) = &*latest
-        && (*at, known.roster) == (changes, cluster.roster_hash())
-    {
-        return Ok(known.clone());
+    let (cluster, store) = (keys.local.cluster(), &*keys.local.store);
+    if cluster.departed().is_empty() {
+        return Ok(Index::default().report(&cluster));
     }
-    let (report, is_moving) = read(&*keys.local.store, &cluster)?;
-    // The count notices that a move begins or ends, but not each secret that comes or goes meanwhile.
-    let is_settled = !is_moving && report.former.is_empty() && report.saved_pieces.is_empty();
-    *latest = is_settled.then(|| (changes, report.clone()));
-    Ok(report)
+    let changed = keys.renewals.journal.take_versions();
+    // After an error the slot is empty, and the next report reads everything again.
+    let index = if let Some(mut index) = slot.take() {
+        for place in changed {
+            let standing = store.get(Tree::Records, &place)?;
+            index.update(store, place, standing.as_ref().map(|bytes| &bytes[..]))?;
+        }
+        index
+    } else {
+        let mut index = Index::default();
+        for record in Scan::new(store, Tree::Records, tag::EPOCHS) {
+            let (place, standing) = record?;
+            index.update(store, place, Some(&standing))?;
+        }
+        index
+    };
+    Ok(slot.insert(index).report(&cluster))
 }
 
-/// Returns the report, and whether the node takes part in an unfinished ceremony.
-fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
-    let mut report = RenewalReport {
-        roster: cluster.roster_hash(),
-        former: Vec::new(),
-        fullest_seating: None,
-        has_former_home: false,
-        saved_pieces: Vec::new(),
-    };
-    if cluster.departed().is_empty() {
-        return Ok((report, false));
-    }
-    let (mut former, mut saved, mut is_moving) = (BTreeMap::new(), BTreeSet::new(), false);
-    for record in Scan::new(store, Tree::Records, tag::EPOCHS) {
-        let (place, bytes) = record?;
-        let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
-        is_moving |= has_dealt(&epochs);
-        let mut counted = BTreeSet::new();
+/// What a report needs of each version, whatever the roster is.
+#[derive(Default)]
+struct Index {
+    versions: BTreeMap<Vec<u8>, Version>,
+    /// Versions share few committees, so each is kept once.
+    committees: HashSet<Arc<Committee>>,
+}
+
+struct Version {
+    /// The shares that the node holds or awaits.
+    shares: Box<[(ShareId, Arc<Committee>)]>,
+    fullest_seating: Option<Box<SeatingUse>>,
+    has_saved_pieces: bool,
+}
+
+impl Index {
+    fn update(&mut self, store: &dyn Store, place: Vec<u8>, standing: Option<&[u8]>) -> Read<()> {
+        self.versions.remove(&place);
+        let Some(standing) = standing else { return Ok(()) };
+        let epochs =
+            Standing::from_bytes(standing).map_err(|_| RecordError::Damaged("standing"))?;
         let held = held_epochs(store, &place, &epochs)?;
-        let seatings = report.fullest_seating.take().into_iter();
-        let seatings = seatings.chain(held.iter().filter_map(seating_use));
-        report.fullest_seating = seatings.min_by_key(SeatingUse::room);
-        saved.extend(held.iter().filter(|held| has_saved_pieces(held)).map(|e| e.key.clone()));
+        let fullest_seating = held.iter().filter_map(seating_use).min_by_key(SeatingUse::room);
+        let has_saved_pieces = held.iter().any(has_saved_pieces);
         let held = held.into_iter().map(|public| (ShareId::from(&public), public.committee));
-        for (share, committee) in held.chain(awaited(store, &place, &epochs)?) {
-            let members = committee.members().iter();
-            for member in members.filter(|member| !cluster.names(member.index, &member.identity)) {
-                let identity = member.identity;
-                let first = || FormerMember { identity, versions: 0, example: share.clone() };
-                let entry = former.entry(*identity.as_bytes()).or_insert_with(first);
-                entry.versions += u32::from(counted.insert(identity));
+        let shares = held.chain(awaited(store, &place, &epochs)?).map(|(share, committee)| {
+            let committee = committee.without_layer();
+            let known = self.committees.get(&committee).cloned();
+            let committee = known.unwrap_or_else(|| Arc::new(committee));
+            self.committees.insert(Arc::clone(&committee));
+            (share, committee)
+        });
+        let (shares, fullest_seating) = (shares.collect(), fullest_seating.map(Box::new));
+        self.versions.insert(place, Version { shares, fullest_seating, has_saved_pieces });
+        Ok(())
+    }
+
+    fn report(&mut self, cluster: &Cluster) -> RenewalReport {
+        self.committees.retain(|committee| Arc::strong_count(committee) > 1);
+        let mut former = BTreeMap::new();
+        for version in self.versions.values() {
+            let mut counted = BTreeSet::new();
+            for (share, committee) in &version.shares {
+                let members = committee.members().iter();
+                for identity in
+                    members.filter(|m| !cluster.names(m.index, &m.identity)).map(|m| m.identity)
+                {
+                    let first = || FormerMember { identity, versions: 0, example: share.clone() };
+                    let entry = former.entry(*identity.as_bytes()).or_insert_with(first);
+                    entry.versions += u32::from(counted.insert(identity));
+                }
             }
         }
+        let seatings = self.versions.values().filter_map(|v| v.fullest_seating.as_deref());
+        let saved = self.versions.values().filter(|version| version.has_saved_pieces);
+        let saved: BTreeSet<_> = saved.filter_map(|v| Some(&v.shares.first()?.0.key)).collect();
+        RenewalReport {
+            roster: cluster.roster_hash(),
+            former: former.into_values().collect(),
+            fullest_seating: seatings.min_by_key(|seating| seating.room()).cloned(),
+            has_former_home: false,
+            saved_pieces: saved.into_iter().take(MAX_SAVED).cloned().collect(),
+        }
     }
-    report.former = former.into_values().collect();
-    report.saved_pieces = saved.into_iter().take(MAX_SAVED).collect();
-    Ok((report, is_moving))
 }
 
 /// Returns the epochs of all such shares in a store, and fails if any record cannot be read.

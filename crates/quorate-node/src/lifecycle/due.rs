@@ -216,7 +216,6 @@ pub(crate) fn correct(local: &Local) -> Result<(), Fault> {
     let failed = |e: RecordError| e.fault(local);
     let now = local.now().wall;
     let put_off = put_off(store, now).map_err(failed)?;
-    // Return early, because the next check reads every order.
     if put_off.is_empty() {
         return Ok(());
     }

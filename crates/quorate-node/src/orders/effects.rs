@@ -93,7 +93,7 @@ pub(crate) fn reload(orders: &Orders, subject: &Revised) -> records::Read<()> {
 /// Adds an order and its effects to a batch.
 fn put(orders: &Orders, batch: Batch, order: &VerifiedOrder) -> records::Read<Batch> {
     let local = &*orders.local;
-    let batch = records::put_order(batch, order, next_sequence(orders));
+    let batch = records::put_order(&*local.store, batch, order, next_sequence(orders));
     let batch = values::put_base(&*local.store, batch, order)?;
     Ok(match &order.order().action {
         Action::AddClient { client, .. } => match orders.access.clients.status(client) {

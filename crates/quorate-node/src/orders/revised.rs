@@ -122,7 +122,7 @@ fn keep(
     let local = &*orders.local;
     let batch = put_narrowing(orders.log.unlogged.sweep(Batch::new()), subject, &value.narrowing);
     let batch = if is_listed {
-        records::put_order(batch, order, super::next_sequence(orders))
+        records::put_order(&*local.store, batch, order, super::next_sequence(orders))
     } else {
         let bytes = order.signed().to_bytes();
         let batch = batch.put(Tree::Orders, tagged(tag::ORDER, order.hash().as_bytes()), bytes);

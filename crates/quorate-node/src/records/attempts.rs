@@ -136,6 +136,7 @@ fn load_secret(
 
 /// Adds a step's changes to a batch. `sequence` gives each order its number.
 pub(crate) fn put_changes(
+    store: &dyn Store,
     mut batch: Batch,
     changes: &Changes,
     mut sequence: impl FnMut() -> u64,
@@ -149,7 +150,7 @@ pub(crate) fn put_changes(
     };
     for change in &changes.list {
         batch = match change {
-            Change::Head(order) => put_order(batch, order, sequence()),
+            Change::Head(order) => put_order(store, batch, order, sequence()),
             Change::Attempt(number, a) => {
                 batch.put(Tree::Records, attempt(tag::ATTEMPT, *number), a.to_bytes())
             }

@@ -1,22 +1,35 @@
-//! The index of orders by topic.
+//! The index of orders by topic, and of RSA imports by their modulus.
 //!
 //! An entry states the sequence number under which its order was listed, and counts only while the
 //! list agrees. So unlisting an order needs no change here, and an earlier release may do it too.
 
-use super::{Read, RecordError, order, order_hashes, parse_order, tag, tagged};
+use super::{Read, RecordError, live, order, order_hashes, parse_order, tag, tagged};
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    Hash, Order,
+    Action, CreateKey, Hash, Order, SignedOrder,
     history::{Position, Topic},
+    mandate::is_mandated,
 };
 
 /// Indexes an order that the same batch lists under `sequence`.
-pub(super) fn put(batch: Batch, order: &Order, hash: Hash, sequence: u64) -> Batch {
+pub(super) fn put(
+    store: &dyn Store,
+    batch: Batch,
+    signed: &SignedOrder,
+    (order, hash): (&Order, Hash),
+    sequence: u64,
+) -> Batch {
+    let batch = live::put(store, batch, (order, hash), is_mandated(&signed.0.body), sequence);
     let position = Position::new(order.issued_at, hash);
     let number = sequence.to_be_bytes();
-    let batch = Topic::indexing(&order.action)
-        .iter()
-        .fold(batch, |batch, topic| batch.put(Tree::Orders, entry_key(topic, position), number));
+    let imported = match &order.action {
+        Action::ImportKey(import) => modulus_prefix(&import.create),
+        _ => None,
+    };
+    let topics = Topic::indexing(&order.action);
+    let batch = topics.iter().map(topic_prefix).chain(imported).fold(batch, |batch, prefix| {
+        batch.put(Tree::Orders, [prefix, position.to_vec()].concat(), number)
+    });
     // Concurrent commits can leave a lower mark. The next start then repeats a few entries.
     batch.put(Tree::Orders, [tag::INDEXED], [&number[..], &hash.0].concat())
 }
@@ -29,7 +42,7 @@ pub(crate) fn complete(store: &dyn Store) -> Read<()> {
     for listed in order_hashes(store, indexed_until(store)?) {
         let (sequence, hash) = listed?;
         let signed = order(store, &hash)?.ok_or(RecordError::Damaged("order sequence"))?;
-        batch = put(batch, &parse_order(&signed)?, hash, sequence);
+        batch = put(store, batch, &signed, (&parse_order(&signed)?, hash), sequence);
         count += 1;
         if batch.len() >= COMMIT_AT {
             store.commit(std::mem::take(&mut batch))?;
@@ -59,11 +72,24 @@ pub(crate) fn positions(
     after: Option<Position>,
     limit: usize,
 ) -> Read<Vec<Position>> {
-    let prefix = topic_prefix(topic);
-    let mut cursor = after.map(|after| entry_key(topic, after));
+    under(store, &topic_prefix(topic), after, limit)
+}
+
+/// Returns the positions of the listed orders that may import the RSA modulus of `create`.
+pub(crate) fn imports(store: &dyn Store, create: &CreateKey) -> Read<Vec<Position>> {
+    modulus_prefix(create).map_or(Ok(Vec::new()), |prefix| under(store, &prefix, None, MAX_IMPORTS))
+}
+
+fn under(
+    store: &dyn Store,
+    prefix: &[u8],
+    after: Option<Position>,
+    limit: usize,
+) -> Read<Vec<Position>> {
+    let mut cursor = after.map(|after| [prefix, &after.to_vec()].concat());
     let mut found = Vec::new();
     while found.len() < limit {
-        let page = store.scan(Tree::Orders, &prefix, cursor.as_deref(), limit - found.len())?;
+        let page = store.scan(Tree::Orders, prefix, cursor.as_deref(), limit - found.len())?;
         let Some((last, _)) = page.last() else { break };
         cursor = Some(last.clone());
         for (key, number) in &page {
@@ -102,9 +128,16 @@ fn topic_prefix(topic: &Topic) -> Vec<u8> {
     [&[tag::BY_TOPIC], topic.to_string().as_bytes(), &[0]].concat()
 }
 
-fn entry_key(topic: &Topic, position: Position) -> Vec<u8> {
+fn modulus_prefix(create: &CreateKey) -> Option<Vec<u8>> {
+    Some(tagged(tag::BY_MODULUS, create.rsa_public_key()?.modulus().last_chunk::<32>()?))
+}
+
+pub(super) fn entry_key(topic: &Topic, position: Position) -> Vec<u8> {
     [topic_prefix(topic), position.to_vec()].concat()
 }
+
+/// The most imports of one modulus that are compared, newest first.
+const MAX_IMPORTS: usize = 4096;
 
 /// The batch length that triggers a commit. The store accepts 4,096 changes at once.
 const COMMIT_AT: usize = 4000;

@@ -4,6 +4,7 @@ use super::{Read, RecordError, Scan, delete_cut, get, index, named, tag, tagged}
 use quorate_store::{Batch, Record, Store, Tree};
 use quorate_types::{
     ChainId, Cluster, Format, Hash, KeyName, Millis, Order, SignedOrder, VerifiedOrder,
+    history::Topic,
 };
 
 /// An order by its hash.
@@ -83,12 +84,12 @@ pub(crate) fn order_hashes(
     })
 }
 
-/// Returns the latest time at which any order was issued. Reads all orders.
+/// Returns the latest time at which any order was issued.
 pub(crate) fn newest_issue(store: &dyn Store) -> Read<Millis> {
-    // Orders can arrive late, so the last one in sequence need not be the newest.
-    all_orders(store).try_fold(Millis::default(), |newest, listed| {
-        Ok(newest.max(parse_order(&listed?.1)?.issued_at))
-    })
+    let Some(newest) = index::positions(store, &Topic::All, None, 1)?.pop() else {
+        return Ok(Millis::default());
+    };
+    Ok(parse_order(&order(store, &newest.hash())?.ok_or(DAMAGED_SEQUENCE)?)?.issued_at)
 }
 
 /// Returns at most `limit` key names that follow `after`, in order.
@@ -111,7 +112,12 @@ pub(crate) fn key_names_after(
 }
 
 /// Stores and lists an order, and makes it the head of its chain if it has one.
-pub(crate) fn put_order(batch: Batch, order: &VerifiedOrder, sequence: u64) -> Batch {
+pub(crate) fn put_order(
+    store: &dyn Store,
+    batch: Batch,
+    order: &VerifiedOrder,
+    sequence: u64,
+) -> Batch {
     let hash = order.hash();
     let bytes = order.signed().to_bytes();
     // The order may have lost a fork earlier, and is part of its chain again now.
@@ -121,7 +127,7 @@ pub(crate) fn put_order(batch: Batch, order: &VerifiedOrder, sequence: u64) -> B
         tagged(tag::SEQUENCE, &sequence.to_be_bytes()),
         hash.as_bytes().to_vec(),
     );
-    let batch = index::put(batch, order.order(), hash, sequence);
+    let batch = index::put(store, batch, order.signed(), (order.order(), hash), sequence);
     match order.order().chain() {
         Some(chain) => batch.put(Tree::Orders, head_key(&chain), hash.as_bytes().to_vec()),
         None => batch,

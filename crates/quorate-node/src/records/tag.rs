@@ -28,7 +28,13 @@ tags! {
     /// `topic ‖ 0 ‖ position` → the sequence u64 under which that order was listed.
     BY_TOPIC = b'T',
     /// The tag alone → sequence u64 ‖ hash of an order up to which all are in the index of topics.
-    INDEXED = b'I',
+    /// Releases without the topic `live` keep a mark of their own under `I`.
+    INDEXED = b'J',
+    /// `key name ‖ 0 ‖ version u32, or 0 for its schedule of versions` → the hash of the newest reshare
+    /// or schedule ‖ 1 if the next one supersedes it, or 0.
+    SLOT = b'K',
+    /// `the last 32 bytes of an RSA modulus ‖ position` → the sequence u64 of an order that imports it.
+    BY_MODULUS = b'N',
     /// The tag alone → the hash of the policy chain's newest order.
     POLICY_HEAD = b'p',
     /// `key name` → the hash of the newest order in the key's chain.

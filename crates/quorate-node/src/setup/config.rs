@@ -166,11 +166,13 @@ settings! {
         clock_window_seconds: u64 = 30, "clock_window_seconds = 30";
         /// The most requests that the replay cache holds, about 150 bytes each. A full cache
         /// refuses new requests and never forgets one early.
-        replay_entries: usize = 500_000, "replay_entries = 500000";
-        /// The most requests of one client in the replay cache.
-        replay_entries_per_client: usize = 250_000, "replay_entries_per_client = 250000";
-        /// The most keys that are cached in memory with their shares.
-        cached_keys: usize = 1024, "cached_keys = 1024";
+        replay_entries: usize = 2_000_000, "replay_entries = 2000000";
+        /// The most requests of one client in the replay cache. Each stays for 70 seconds, so this
+        /// bears 21,000 a second. With a lower `replay_entries`, the default is three quarters of that,
+        /// and at least 250000.
+        replay_entries_per_client: usize = 1_500_000, "replay_entries_per_client = 1500000";
+        /// The most key versions that are cached in memory with their shares, about 4 KB each.
+        cached_keys: usize = 16_384, "cached_keys = 16384";
         /// The most open connections of all peers together.
         max_connections: usize = 1024, "max_connections = 1024";
         /// The most connections from one address or one IPv6 network (/64). All processes behind a
@@ -218,6 +220,10 @@ impl Config {
         Ports::check(text, &path)?;
         let mut config: Self = toml::from_str(text)
             .map_err(|error| ConfigError::Parse { path: path.clone(), error: Box::new(error) })?;
+        if text.parse::<toml::Table>().is_ok_and(|t| !t.contains_key("replay_entries_per_client")) {
+            let share = (config.replay_entries / 4 * 3).max(250_000);
+            config.replay_entries_per_client = config.replay_entries_per_client.min(share);
+        }
         config.check(&path)?;
         config.log_filter = quorate_host::log_filter(&config.log_filter)
             .map_err(|error| ConfigError::LogFilter { path, error })?;
@@ -354,6 +360,21 @@ mod tests {
         ] {
             assert!(parse(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn one_client_has_room_for_20_000_requests_a_second_unless_the_cache_is_smaller() {
+        let room =
+            |text| Config::parse(text, Path::new("/home")).unwrap().replay_entries_per_client;
+        // A request lives for ten seconds, and for a clock window on either side.
+        let kept = 10 + 2 * Config::default().clock_window_seconds;
+        assert!(room("") as u64 >= 20_000 * kept);
+        assert_eq!(room("replay_entries = 250000"), 250_000);
+        assert_eq!(room("replay_entries = 800000"), 600_000);
+        assert_eq!(
+            room("replay_entries = 1600000\nreplay_entries_per_client = 1500000"),
+            1_500_000
+        );
     }
 
     #[test]

@@ -11,7 +11,7 @@ use quorate_store::{Batch, Store, Tree};
 use quorate_types::{order::order_hash, *};
 use std::sync::atomic::Ordering;
 
-fn apply(world: &World, order: &SignedOrder) -> Hash {
+pub(super) fn apply(world: &World, order: &SignedOrder) -> Hash {
     orders::submit(&world.nodes[0].core.orders, &order.to_bytes()).unwrap().1
 }
 
@@ -29,7 +29,7 @@ fn hash(world: &World, order: &[u8]) -> Hash {
 }
 
 /// Reads all pages of some topics.
-fn read(world: &World, topics: &[&str]) -> Vec<Hash> {
+pub(super) fn read(world: &World, topics: &[&str]) -> Vec<Hash> {
     let mut request = request(topics);
     let mut hashes = Vec::new();
     loop {

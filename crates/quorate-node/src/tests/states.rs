@@ -534,7 +534,7 @@ fn a_hundred_thousand_keys_are_listed_in_pages() {
     // One order for all: what a list reads of each is where the chain of its name ends.
     let order = world.create("any", 1, Hash::default());
     let order = VerifiedOrder::verify(&world.cluster, &order).unwrap();
-    store.commit(crate::records::put_order(Batch::new(), &order, 1)).unwrap();
+    store.commit(crate::records::put_order(&*store, Batch::new(), &order, 1)).unwrap();
     let hash = order.hash().as_bytes().to_vec();
     for first in (0..KEYS).step_by(4000) {
         let names = (first..first + 4000).map(|n| format!("hkey-{n:06}").into_bytes());

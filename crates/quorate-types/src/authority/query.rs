@@ -15,6 +15,10 @@ pub const MAX_ORDERS: usize = 1024;
 pub const MAX_COMMITTEES: usize = 2048;
 /// The most entries on a page of an inventory.
 pub const MAX_ENTRIES: usize = 2048;
+/// The cursor that begins an inventory of the [live](crate::history::Topic::Live) orders. Earlier
+/// releases answer it with an empty inventory. Not a stable interface.
+#[doc(hidden)]
+pub const LIVE_CURSOR: u8 = 128;
 /// The most orders that a node reports beside the base of a value.
 pub const MAX_BESIDE: usize = 8;
 /// The longest cursor of an inventory.

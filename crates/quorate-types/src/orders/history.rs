@@ -36,10 +36,13 @@ pub enum Topic {
     Forks,
     /// The orders whose hashes begin with these digits.
     Order(HashPrefix),
+    /// Every order, except the reshares and schedules of versions that a later one has superseded.
+    /// Nodes that lag add some of those.
+    Live,
 }
 
 impl Topic {
-    /// Returns the topics under which nodes index an order. They find [`Self::Groups`] and
+    /// Returns the topics under which nodes index an order for good. They find [`Self::Groups`] and
     /// [`Self::Order`] without the index. Not a stable interface.
     #[doc(hidden)]
     #[must_use]
@@ -90,6 +93,7 @@ impl Topic {
         topics.iter().any(|topic| match topic {
             Self::Groups => matches!(order.action, Action::SetGroup(_)),
             Self::Order(prefix) => prefix.matches(hash),
+            Self::Live => true,
             indexed => indexing.contains(indexed),
         })
     }
@@ -116,6 +120,7 @@ impl fmt::Display for Topic {
             Self::Groups => f.write_str("groups"),
             Self::Grants => f.write_str("grants"),
             Self::Forks => f.write_str("forks"),
+            Self::Live => f.write_str("live"),
             Self::Key(name) => write!(f, "key/{name}"),
             Self::Client(client) => write!(f, "client/{client}"),
             Self::Group(name) => write!(f, "group/{name}"),
@@ -133,7 +138,7 @@ impl FromStr for Topic {
             Some(("client", key)) => parse_public_key(key).ok().map(Self::Client),
             Some(("group", name)) => GroupName::new(name).ok().map(Self::Group),
             Some(("order", digits)) => HashPrefix::new(digits).map(Self::Order),
-            _ => [Self::All, Self::Clients, Self::Groups, Self::Grants, Self::Forks]
+            _ => [Self::All, Self::Live, Self::Clients, Self::Groups, Self::Grants, Self::Forks]
                 .into_iter()
                 .find(|topic| topic.to_string() == text),
         };
@@ -150,8 +155,8 @@ pub enum TopicError {
     Count(usize),
     /// A text names no topic.
     #[error(
-        "a topic is all, clients, groups, grants, forks, key/NAME, group/NAME, client/PUBLIC_KEY \
-         or order/HASH"
+        "a topic is all, live, clients, groups, grants, forks, key/NAME, group/NAME, \
+         client/PUBLIC_KEY or order/HASH"
     )]
     Unknown,
 }
@@ -237,7 +242,8 @@ mod tests {
         let client =
             format!("client/{}", quorate_crypto::IdentityKey::from_seed(&[1; 32]).public());
         let named = ["key/a/b", "group/web", "order/0a1b2", &client];
-        for text in ["all", "clients", "groups", "grants", "forks"].into_iter().chain(named) {
+        for text in ["all", "live", "clients", "groups", "grants", "forks"].into_iter().chain(named)
+        {
             assert_eq!(text.parse::<Topic>().unwrap().to_string(), text);
         }
         for text in ["", "key/", "all/x", "order/abc", "order/abcg", "client/00", "keys"] {

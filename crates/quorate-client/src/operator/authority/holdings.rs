@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use quorate_control::assemble::Inventory;
 use quorate_types::{
     NodeIndex, Part, Reader, Revised,
-    authority::query::{About, Acknowledgement, Committees, Setup},
+    authority::query::{About, Acknowledgement, Committees, LIVE_CURSOR, Setup},
 };
 use std::collections::BTreeMap;
 
@@ -17,8 +17,14 @@ impl Operator {
         let probe = About::Orders(Vec::new(), Committees::None);
         let there =
             Vec::from_iter(self.ask_nodes::<Acknowledgement>(probe, None).await?.by.into_keys());
-        let lists =
-            try_join_all(there.clone().into_iter().map(|node| self.inventory(node))).await?;
+        let read = |node| async move {
+            match self.inventory(node, vec![LIVE_CURSOR]).await? {
+                // The node is of an earlier release, or has no order.
+                Some((entries, _)) if entries.is_empty() => self.inventory(node, Vec::new()).await,
+                live => Ok(live),
+            }
+        };
+        let lists = try_join_all(there.clone().into_iter().map(read)).await?;
         let mut all = Inventory::default();
         for (node, list) in there.into_iter().zip(lists) {
             let Some((entries, narrowed)) = list else { continue };

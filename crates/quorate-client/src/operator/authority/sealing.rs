@@ -302,7 +302,7 @@ impl Operator {
         }
         let mut reports = Reports::new();
         for node in answered.by.keys().copied().collect::<Vec<_>>() {
-            let Some((entries, _)) = self.inventory(node).await? else {
+            let Some((entries, _)) = self.inventory(node, Vec::new()).await? else {
                 answered.by.remove(&node);
                 continue;
             };
@@ -335,13 +335,13 @@ impl Operator {
         false
     }
 
-    /// Reads a node's inventory, and the unsigned attachments of its first page.
+    /// Reads a node's inventory from a cursor on, and the unsigned attachments of its first page.
     pub(super) async fn inventory(
         &self,
         node: NodeIndex,
+        mut cursor: Vec<u8>,
     ) -> Result<Option<(BTreeSet<Entry>, Vec<Vec<u8>>)>, Error> {
         let (mut entries, mut attached) = (BTreeSet::new(), None);
-        let mut cursor = Vec::new();
         for _ in 0..MAX_PAGES {
             let mut answers =
                 self.ask_nodes::<Inventory>(About::Inventory(cursor), Some(node)).await?;
