@@ -6,14 +6,18 @@ use crate::{
     network::{api::CoordinatorTransport, failover::Failures},
     timing::{BACKUP_READ_TIMEOUT, CALL_TIMEOUT},
 };
+use futures_util::future::join_all;
 use quorate_host::durable;
 use quorate_recovery::{names, volume};
 use quorate_rpc::Deadline;
 use quorate_types::{Hash, text::one_line};
 use std::{collections::BTreeSet, fs, path::Path, sync::Arc};
 
-/// The most files of one coordinator: twenty generations of half a million versions.
-const MAX_FILES: usize = 1_000_000;
+/// The most files of one coordinator. A version that is created alone has about ten.
+const MAX_FILES: usize = 16_000_000;
+/// The files that are copied at once, unless they reach [`BATCH_BYTES`] before.
+const BATCH_FILES: usize = 32;
+const BATCH_BYTES: u64 = 8 << 20;
 /// The largest file, in bytes. It is held in memory until it is found intact.
 const MAX_FILE: u64 = 128 << 20;
 /// The most bytes that one fetch takes from one coordinator, which could otherwise fill the disk.
@@ -98,7 +102,7 @@ impl<'a> Copier<'a> {
             let Some(twin) = names::twin(&name).filter(|twin| !self.has(twin)) else { continue };
             let bytes = quorate_host::bounded::read(&path, MAX_FILE).ok();
             if let Some(bytes) = bytes.filter(|b| fault(&name, b).is_none()) {
-                self.store(&twin, &bytes)?;
+                self.store(&[(&twin, bytes)])?;
             }
         }
         Ok(())
@@ -110,7 +114,7 @@ impl<'a> Copier<'a> {
         progress: &mut impl FnMut(usize, usize),
     ) -> Result<(), BackupError> {
         let (party, files) = (coordinator.party(), list(coordinator).await?);
-        let (mut taken, mut refused) = (0, Vec::new());
+        let (mut taken, mut refused, mut batch) = (0, Vec::new(), Vec::new());
         for (done, (name, length)) in files.iter().enumerate() {
             progress(done, files.len());
             // The roster file comes from the operator's own verified chain.
@@ -118,7 +122,10 @@ impl<'a> Copier<'a> {
                 continue;
             }
             if !names::is_volume(name) || *length > MAX_FILE {
-                refused.push((name, "its name or size is not that of a backup's file".to_owned()));
+                refused.push((
+                    &name[..],
+                    "its name or size is not that of a backup's file".to_owned(),
+                ));
                 continue;
             }
             if self.has(name) {
@@ -128,18 +135,40 @@ impl<'a> Copier<'a> {
             if taken > MAX_TOTAL {
                 return Err(Error::coordinator(party, "has over 64 GiB of new files").into());
             }
-            let bytes = download(coordinator, name, *length).await?;
-            match fault(name, &bytes) {
-                Some(fault) => refused.push((name, fault)),
-                None => self.store(name, &bytes)?,
+            batch.push((&name[..], *length));
+            if batch.len() == BATCH_FILES
+                || batch.iter().map(|(_, n)| n).sum::<u64>() >= BATCH_BYTES
+            {
+                refused.extend(self.copy(coordinator, std::mem::take(&mut batch)).await?);
             }
         }
+        refused.extend(self.copy(coordinator, batch).await?);
         self.copied.warnings.extend(
             refused.iter().take(MAX_REFUSED).map(|(name, fault)| {
                 format!("{} of {party} is not copied: {fault}", one_line(name))
             }),
         );
         Ok(())
+    }
+
+    /// Copies files side by side, and returns those that are not intact. If one download fails, the
+    /// others are still stored.
+    async fn copy<'n>(
+        &mut self,
+        from: &CoordinatorTransport,
+        files: Vec<(&'n str, u64)>,
+    ) -> Result<Vec<(&'n str, String)>, BackupError> {
+        let downloads = Vec::from_iter(files.iter().map(|(name, n)| download(from, name, *n)));
+        let (mut intact, mut refused, mut failure) = (Vec::new(), Vec::new(), None);
+        for ((name, _), bytes) in files.iter().zip(join_all(downloads).await) {
+            match bytes.map(|bytes| (fault(name, &bytes), bytes)) {
+                Ok((None, bytes)) => intact.push((*name, bytes)),
+                Ok((Some(fault), _)) => refused.push((*name, fault)),
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        self.store(&intact)?;
+        failure.map_or(Ok(refused), |error| Err(error.into()))
     }
 
     fn has(&mut self, name: &str) -> bool {
@@ -150,17 +179,27 @@ impl<'a> Copier<'a> {
         is_intact
     }
 
-    /// A crash leaves the file as it was or whole, and perhaps `NAME.new`, which the next fetch removes.
-    fn store(&mut self, name: &str, bytes: &[u8]) -> Result<(), BackupError> {
-        let path = self.dir.join(name);
-        let folder = path.parent().unwrap_or(self.dir);
-        durable::create_folder(folder).map_err(BackupError::at(folder))?;
-        let was_damaged = path.exists();
-        durable::replace(&path, bytes, 0o600).map_err(|e| BackupError::Io(e.path, e.error))?;
-        self.intact.insert(name.to_owned());
-        self.copied.files += 1;
-        self.copied.repaired += usize::from(was_damaged);
-        self.copied.bytes += bytes.len() as u64;
+    /// A crash leaves each file as it was or whole, and perhaps `NAME.new`, which the next fetch removes.
+    fn store(&mut self, files: &[(&str, Vec<u8>)]) -> Result<(), BackupError> {
+        let dir = self.dir;
+        let paths = Vec::from_iter(files.iter().map(|(name, _)| dir.join(name)));
+        for folder in BTreeSet::from_iter(paths.iter().map(|path| path.parent().unwrap_or(dir))) {
+            durable::create_folder(folder).map_err(BackupError::at(folder))?;
+        }
+        let repaired = paths.iter().filter(|path| path.exists()).count();
+        // A file system serves concurrent flushes together.
+        std::thread::scope(|scope| {
+            let writers = paths.iter().zip(files);
+            let writers =
+                writers.map(|(path, (_, b))| scope.spawn(|| durable::replace(path, b, 0o600)));
+            let mut results = Vec::from_iter(writers).into_iter().map(|writer| writer.join());
+            results.try_for_each(|result| result.unwrap_or_else(|p| std::panic::resume_unwind(p)))
+        })
+        .map_err(|e| BackupError::Io(e.path, e.error))?;
+        self.intact.extend(files.iter().map(|(name, _)| (*name).to_owned()));
+        self.copied.files += files.len();
+        self.copied.repaired += repaired;
+        self.copied.bytes += files.iter().map(|(_, bytes)| bytes.len() as u64).sum::<u64>();
         Ok(())
     }
 }

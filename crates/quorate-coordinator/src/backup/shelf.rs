@@ -38,6 +38,8 @@ pub(crate) struct Shelf {
     edition: AtomicU64,
     /// Held while files are written, and while the index is replaced or compared with them.
     writing: Mutex<()>,
+    /// The names that the latest first page has found, until a reader has come to their end.
+    listing: Mutex<Option<Vec<String>>>,
 }
 
 /// One dealer's parcels.
@@ -59,6 +61,7 @@ impl Shelf {
             read_at: Mutex::default(),
             edition: AtomicU64::default(),
             writing: Mutex::default(),
+            listing: Mutex::default(),
         }
     }
 
@@ -74,11 +77,17 @@ impl Shelf {
     /// Returns a page of the files after a name, without those that are known to be damaged.
     pub(crate) async fn list(self: &Arc<Self>, after: String) -> Result<Vec<BackupFile>, Fault> {
         self.work(move |shelf, folder| {
-            let mut files = folder.scan()?;
-            let index = shelf.index();
-            files.retain(|name, _| *name > after && !index.damaged.contains(name));
-            let page = files.into_iter().take(MAX_LISTED);
-            Ok(page.map(|(name, stamp)| BackupFile { name, length: stamp.length }).collect())
+            let mut listing = lock(&shelf.listing);
+            let known = listing.take().filter(|_| !after.is_empty());
+            let names = known.map_or_else(|| folder.names(), Ok)?;
+            let damaged = shelf.index().damaged.clone();
+            let rest = names[names.partition_point(|name| *name <= after)..].iter();
+            let files = rest.filter(|name| !damaged.contains(*name)).filter_map(|name| {
+                Some(BackupFile { name: name.clone(), length: folder.stamp(name)?.length })
+            });
+            let page: Vec<BackupFile> = files.take(MAX_LISTED).collect();
+            *listing = (!page.is_empty()).then_some(names);
+            Ok(page)
         })
         .await
     }

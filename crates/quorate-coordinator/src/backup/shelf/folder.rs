@@ -25,17 +25,27 @@ pub(super) struct Stamp {
 impl Folder {
     /// Lists the files that have the name of a volume.
     pub(super) fn scan(&self) -> io::Result<BTreeMap<String, Stamp>> {
-        let mut files = BTreeMap::new();
+        let stamped = |name: String| self.stamp(&name).map(|stamp| (name, stamp));
+        Ok(self.names()?.into_iter().filter_map(stamped).collect())
+    }
+
+    /// Lists the entries that have the name of a volume, ascending, and looks at none of them.
+    pub(super) fn names(&self) -> io::Result<Vec<String>> {
+        let mut all = Vec::new();
         // The state comes last, so that it includes what the listed parcels need.
-        for folder in entries(&self.0)?.into_keys().filter(|name| is_subfolder(name)) {
-            for (file, metadata) in entries(&self.0.join(&folder))? {
-                let name = format!("{folder}/{file}");
-                if metadata.is_file() && names::is_volume(&name) {
-                    files.insert(name, stamp(&metadata));
-                }
-            }
+        for folder in entries(&self.0)?.into_iter().filter(|name| is_subfolder(name)) {
+            let files = entries(&self.0.join(&folder))?.into_iter();
+            all.extend(
+                files.map(|file| format!("{folder}/{file}")).filter(|n| names::is_volume(n)),
+            );
         }
-        Ok(files)
+        all.sort_unstable();
+        Ok(all)
+    }
+
+    /// Returns `None` for a name that is no file, or no longer.
+    pub(super) fn stamp(&self, name: &str) -> Option<Stamp> {
+        fs::symlink_metadata(self.0.join(name)).ok().filter(Metadata::is_file).as_ref().map(stamp)
     }
 
     /// Reads a volume, and compares it with its name.
@@ -96,17 +106,16 @@ fn stamp(metadata: &Metadata) -> Stamp {
 }
 
 /// Lists a folder. One that does not exist is empty.
-fn entries(folder: &Path) -> io::Result<BTreeMap<String, Metadata>> {
+fn entries(folder: &Path) -> io::Result<Vec<String>> {
     let listing = match fs::read_dir(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         listing => listing?,
     };
-    let mut entries = BTreeMap::new();
+    let mut entries = Vec::new();
     for entry in listing {
-        let entry = entry?;
-        // A temporary file can vanish between the two calls.
-        entries.extend(entry.file_name().into_string().ok().zip(entry.metadata().ok()));
+        entries.extend(entry?.file_name().into_string().ok());
     }
+    entries.sort_unstable();
     Ok(entries)
 }
 
