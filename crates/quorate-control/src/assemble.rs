@@ -21,6 +21,9 @@ use std::{
     sync::Arc,
 };
 
+/// The most orders that a reader takes from one party.
+pub const MAX_ORDERS: usize = 1_000_000;
+
 pub type Nodes = BTreeSet<NodeIndex>;
 
 /// What was read of a cluster. `None` stands for what was not requested.

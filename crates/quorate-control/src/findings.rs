@@ -9,6 +9,7 @@ pub mod codes;
 mod custodians;
 mod doctor;
 pub mod keys;
+mod limits;
 pub mod nodes;
 pub mod orders;
 pub mod renewals;
@@ -111,6 +112,7 @@ fn problems(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
     found.extend(backups::problems(snapshot, keys));
     found.extend(nodes::logs(roster, known(&health.logs)));
     found.extend(orders::inbox(snapshot));
+    found.extend(limits::approaching(snapshot, &retired));
     found
 }
 

@@ -43,6 +43,8 @@ pub struct Snapshot {
     pub keys: Known<BTreeMap<KeyName, Key>>,
     /// The keys that were read one by one, where `keys` is out of scope.
     pub single_keys: BTreeMap<KeyName, Key>,
+    /// The number of orders that were read for `keys`.
+    pub orders: Option<usize>,
     /// Those names of a file that are reserved for keys which a recovery has lost.
     pub lost: BTreeSet<KeyName>,
     /// The grants and state of each of `keys`, the members of each of `groups`, and whatever else the
@@ -90,6 +92,7 @@ impl Snapshot {
             groups: Err(Unknown::OutOfScope),
             keys: Err(Unknown::OutOfScope),
             single_keys: BTreeMap::new(),
+            orders: None,
             lost: BTreeSet::new(),
             settings: BTreeMap::new(),
             rules: Err(Unknown::OutOfScope),

@@ -1,7 +1,8 @@
 //! Reads the orders of a topic, at a cost that does not grow with the other orders.
 
-use super::{Operator, orders::MAX_ORDERS, paging::EmptyPages};
+use super::{Operator, paging::EmptyPages};
 use crate::{error::Error, network::api::OrdersApi, timing::CALL_TIMEOUT};
+use quorate_control::assemble::MAX_ORDERS;
 use quorate_rpc::{BoxFuture, Deadline, FaultKind};
 use quorate_types::{
     Millis, VerifiedOrder,

@@ -9,6 +9,7 @@ use crate::{
     },
     timing::CALL_TIMEOUT,
 };
+use quorate_control::assemble::MAX_ORDERS;
 use quorate_rpc::Deadline;
 use quorate_types::{Cluster, Format, Hash, KeyName, OrderError, SignedOrder, VerifiedOrder};
 use std::mem::take;
@@ -151,7 +152,3 @@ impl Operator {
 fn verify_order(cluster: &Cluster, bytes: &[u8]) -> Result<VerifiedOrder, OrderError> {
     VerifiedOrder::verify(cluster, &SignedOrder::from_bytes(bytes)?)
 }
-
-/// The limit for a list of orders. Ten thousand keys with a monthly refresh order make 120,000 in a
-/// year.
-pub(super) const MAX_ORDERS: usize = 1_000_000;

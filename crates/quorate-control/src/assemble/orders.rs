@@ -48,6 +48,7 @@ fn from_listing(snapshot: &mut Snapshot, reports: &Reports) -> Known<()> {
         let silent = require_most(snapshot, &inventory.answered)?;
         let orders = applied(snapshot, requested(reports.orders.as_ref())?, inventory, &silent)?;
         keys(snapshot, &orders, inventory, &silent);
+        snapshot.orders = Some(orders.len());
         answered.clone_from(&inventory.answered);
         orders
     } else {

@@ -273,6 +273,27 @@ async fn missed_order_is_brought_with_vouchers() {
 }
 
 #[tokio::test]
+async fn long_listing_has_each_file_once_and_none_that_has_gone() {
+    let scene = Scene::new();
+    let name = |n: u32| quorate_recovery::names::parcels(1, &n.to_be_bytes());
+    let mut names: Vec<String> = (0..4100).map(name).collect();
+    names.sort();
+    fs::create_dir_all(scene.folder().join("generation-1")).unwrap();
+    names.iter().for_each(|name| fs::write(scene.folder().join(name), b"").unwrap());
+    let list = async |after: &str| -> Vec<String> {
+        let page = scene.backups.shelf.list(after.to_owned()).await.unwrap();
+        page.into_iter().map(|file| file.name).collect()
+    };
+    assert_eq!(list("").await, names[..4096]);
+    fs::remove_file(scene.folder().join(names.remove(4097))).unwrap();
+    assert_eq!(list(&names[4095]).await, names[4096..]);
+    assert_eq!(list(&names[4098]).await, [""; 0]);
+    // A new reader gets the folder as it is now.
+    fs::remove_file(scene.folder().join(names.remove(0))).unwrap();
+    assert_eq!(list("").await, names[..4096]);
+}
+
+#[tokio::test]
 async fn only_listed_names_are_read() {
     let scene = Scene::ordered();
     assert!(scene.backups.pass().await);

@@ -134,6 +134,13 @@ codes! {
         IDENTITY_OLD "identity_old" Warning Choice
             "the identities of {nodes} are beyond the limit of age, at up to {days} days" => RENEW;
     }
+    "limits" {
+        LIMIT_NEAR "limit_near" Notice Lasting "the cluster has {count} {what}, of at most {limit}"
+            => Manual("give new tenants a second cluster: docs/operate/scaling.md");
+        KEY_VERSIONS_LOW "key_versions_low" Notice Lasting
+            "{@keys}: over half of the {limit} versions that a key can have are used"
+            => Manual("rotate less often, or use another key for new data");
+    }
     "seating" {
         SHARE_SLOTS_LOW "share_slots_low" Notice Lasting
             "the {seats} seats of hybrid key {key} version {version} have gone to {holders} \

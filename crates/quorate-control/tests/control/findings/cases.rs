@@ -11,7 +11,9 @@ use quorate_control::{
     findings::{Routine, Verdict, added, codes, examine, keys},
     snapshot::{Snapshot, Unknown, health::*},
 };
-use quorate_types::{Action, Disabled, Hash, Millis, Required, SetAccess, SetKeyState, Tag};
+use quorate_types::{
+    Action, Disabled, Hash, KeyVersion, Millis, Required, SetAccess, SetKeyState, Tag,
+};
 
 fn warnings(snapshot: &Snapshot) -> Vec<Diagnostic> {
     let mut found = doctor(snapshot).findings;
@@ -35,6 +37,28 @@ fn backup_of_no_key_is_not_safe() {
     let found = warnings(&reality.observe());
     assert_eq!(names(&found), ["keys_not_backed_up"]);
     assert_eq!(found[0].json()["remedy"]["command"], "quorate backup cover --key '*'");
+}
+
+#[test]
+fn limits_are_named_from_their_half_and_alarm_in_their_last_tenth() {
+    let mut snapshot = Reality::healthy().observe();
+    let limits = |snapshot: &Snapshot| -> Vec<_> {
+        let found = doctor(snapshot).findings.into_iter().filter(|f| f.code.subject == "limits");
+        found.map(|finding| (finding.severity, finding.text())).collect()
+    };
+    snapshot.orders = Some(500_000);
+    assert_eq!(limits(&snapshot), []);
+    (snapshot.orders, snapshot.roster.version) = (Some(500_001), 922);
+    let key = snapshot.keys.as_mut().unwrap().get_mut(&key_name(0)).unwrap();
+    let mut version = key.newest().clone();
+    version.terms.version = KeyVersion::new(513).unwrap();
+    key.versions.insert(version.terms.version, version);
+    let expected = [
+        (Severity::Warning, "the cluster has 922 versions of the roster, of at most 1024"),
+        (Severity::Notice, "the cluster has 500001 live orders, of at most 1000000"),
+        (Severity::Notice, "key k0: over half of the 1024 versions that a key can have are used"),
+    ];
+    assert_eq!(limits(&snapshot), expected.map(|(severity, text)| (severity, text.to_owned())));
 }
 
 #[test]
