@@ -109,7 +109,17 @@ fn applied<'a>(
             let known = holders.entry(link.hash).or_default();
             let goes_on = !nodes.is_subset(known) && link.order.chain().is_some();
             known.extend(nodes);
-            next = by_hash.get(&link.order.predecessor).filter(|_| goes_on);
+            let before = link.order.predecessor;
+            next = by_hash.get(&before).filter(|_| goes_on);
+            // Where nodes disagree about a schedule, an order that is left out can hide a fork.
+            if matches!(link.order.action, Action::RotateKey(_))
+                && *nodes != inventory.answered
+                && is_credible(nodes, silent)
+                && before != Hash::default()
+                && !by_hash.contains_key(&before)
+            {
+                snapshot.doubts.insert(Doubt::Order(before));
+            }
         }
     }
     let held = listed

@@ -167,6 +167,11 @@ fn last_order_of_a_schedule_decides() {
     held.remove(2);
     let seen = observe(&reports(&held, &ALL));
     assert_eq!(seen.running_rotation(seen.key(&create.name).unwrap()), None);
+    assert!(seen.doubts.is_empty());
+    // The gap could hide a fork once nodes disagree.
+    held[3].1 = vec![1, 2, 3];
+    let missing = held[2].0.order().unwrap().predecessor;
+    assert!(observe(&reports(&held, &ALL)).doubts.contains(&Doubt::Order(missing)));
 }
 
 #[test]

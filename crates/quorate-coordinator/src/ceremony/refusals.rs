@@ -93,6 +93,7 @@ impl Refusals {
         if let Some(absent) = terms.and_then(|t| absent_to_allow(t.committee, t.q, nodes)) {
             let remedy = if order.is_mandated() { "have the mandate given" } else { "order it" };
             text += &format!(", or {remedy} with --allow-absent {absent}");
+            text += " (allow_absent in a cluster's file)";
         }
         self.with_quotes(text)
     }

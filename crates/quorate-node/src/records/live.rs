@@ -20,7 +20,7 @@ struct View<'a> {
     batch: &'a Batch,
 }
 
-/// The newest listed order of a slot.
+/// The newest order of a slot that is listed and not cut.
 struct Newest {
     order: Order,
     hash: Hash,
@@ -54,7 +54,11 @@ pub(super) fn put(
         _ => true,
     };
     let batch = match &previous {
-        Some(indexed) if indexed.sequence >= sequence => return batch,
+        // A start indexes it again, and an earlier release may have listed it under a new number.
+        Some(indexed) if indexed.sequence >= sequence => {
+            let is_dropped = matches!(view.get(&entry(&Topic::Live, order, hash)), Ok(None));
+            return if is_dropped { batch } else { add(batch, order, hash, sequence) };
+        }
         Some(old) if old.is_routine && supersedes(order, &old.order) => {
             batch.delete(Tree::Orders, entry(&Topic::Live, &old.order, old.hash))
         }
@@ -112,6 +116,7 @@ impl View<'_> {
             if slot(&order.action).is_some_and(|slot| slot == key)
                 && let Some(number) = self.get(&entry(&Topic::All, &order, hash))?
                 && self.get(&tagged(tag::SEQUENCE, &number))?.is_some_and(|listed| listed == hash.0)
+                && self.get(&tagged(tag::CUT_ORDER, &hash.0))?.is_none()
             {
                 let sequence = u64::from_be_bytes(number.try_into().map_err(|_| DAMAGED)?);
                 let is_routine = hash.0 == *named && flag == [1];

@@ -146,16 +146,22 @@ fn node_that_takes_a_chain_in_one_commit_lists_the_same() {
 
 #[test]
 fn superseded_order_returns_when_its_successor_is_cut() {
-    let mut key = Chains::new();
-    let created = key.heads[0];
-    let [kept, _, _] = [2, 2, 2].map(|threshold| key.reshare(threshold));
-    let batch = (3..=4).fold(Batch::new(), records::delete_listed);
-    let chain = quorate_types::ChainId::Key(key.create.name.clone());
-    key.world.nodes[0].store.commit(records::put_head(batch, &chain, &kept)).unwrap();
-    assert_eq!(key.inventory(), [created, kept].into());
+    // A seal unlists the orders that it cuts, and the end of a fork only marks them.
+    for is_unlisted in [true, false] {
+        let mut key = Chains::new();
+        let created = key.heads[0];
+        let [kept, cut @ ..] = [2, 2, 2].map(|threshold| key.reshare(threshold));
+        let batch = match is_unlisted {
+            true => (3..=4).fold(Batch::new(), records::delete_listed),
+            false => cut.iter().fold(Batch::new(), records::put_cut),
+        };
+        let chain = quorate_types::ChainId::Key(key.create.name.clone());
+        key.world.nodes[0].store.commit(records::put_head(batch, &chain, &kept)).unwrap();
+        assert_eq!(key.inventory(), [created, kept].into());
 
-    key.heads[0] = kept;
-    let next = key.reshare(2);
-    assert!(key.live().is_superset(&[created, next].into()));
-    assert_eq!(key.live(), key.inventory());
+        key.heads[0] = kept;
+        let next = key.reshare(2);
+        assert_eq!(key.inventory(), [created, kept, next].into());
+        assert!(key.live().is_superset(&key.inventory()));
+    }
 }

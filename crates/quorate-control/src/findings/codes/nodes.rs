@@ -63,13 +63,14 @@ codes! {
     "kek" {
         KEK_IN_HOME "kek_in_home" Warning Choice
             "the key-encryption key lies beside the shares at {*nodes}"
-            => Manual("its administrator moves the file out of the home, and corrects ''kek'' in node.toml");
+            => Manual("before a restart, its administrator moves the file out of the home, and corrects \
+                ''kek'' in node.toml");
     }
     "archive" {
         NO_ARCHIVE "no_archive" Warning Choice
             "the audit log has no archive, and is lost with the disk, at {*nodes}"
             => Manual("its administrator writes archive.toml with ''folder = \"DIR\"'', and restarts \
-                the node");
+                the node; DIR must exist");
     }
     "logs" {
         LOG_TAMPERED "log_tampered" Critical Lasting "{name} {evidence}" => REPLACE_NODE,
