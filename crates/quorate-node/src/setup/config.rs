@@ -171,7 +171,7 @@ settings! {
         /// bears 21,000 a second. With a lower `replay_entries`, the default is three quarters of that,
         /// and at least 250000.
         replay_entries_per_client: usize = 1_500_000, "replay_entries_per_client = 1500000";
-        /// The most key versions that are cached in memory with their shares, about 4 KB each.
+        /// The most key versions that are cached in memory with their shares.
         cached_keys: usize = 16_384, "cached_keys = 16384";
         /// The most open connections of all peers together.
         max_connections: usize = 1024, "max_connections = 1024";
