@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+use quorate_client::backup::{Expected, Folder};
 use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
+use quorate_types::Millis;
 use serde_json::Value;
 use std::{
     fs,
@@ -61,6 +63,19 @@ impl Desk {
 
     fn fetch(&self, cluster: &Cluster) -> Value {
         json(&cluster.operator(&["--output", "json", "backup", "fetch", &self.path("backup")]))
+    }
+
+    /// Checks that the backup gives the same results whole, and with a part for each key.
+    fn verifies_alike_in_parts(&self) {
+        let [whole, parts] = [usize::MAX, 1].map(|bytes| {
+            let folder =
+                Folder::verify(self.path("backup").as_ref(), Expected::Any, bytes).unwrap();
+            let inspections = [0, u64::MAX].map(|now| folder.inspect(Millis(now)));
+            let versions = Vec::from_iter(folder.survey().versions().keys());
+            let facts = (folder.code(), folder.newest_order(), folder.doubts(), versions);
+            format!("{facts:?} {inspections:?}")
+        });
+        assert_eq!(whole, parts);
     }
 
     fn files(&self, folder: &str) -> Vec<PathBuf> {
@@ -152,6 +167,39 @@ fn generations_are_started_checked_and_destroyed() {
     fs::rename(&folder, cluster.home("coordinator/former")).unwrap();
     fs::write(&folder, "").unwrap();
     fails(&start(&cluster, &desk.seeds(3), &[]), 6, "the backup is not complete");
+}
+
+#[test]
+#[ignore = "ci"]
+fn parts_agree_with_the_whole_whatever_is_lost() {
+    let (cluster, desk) = (Cluster::of(3).threshold(2).start(), Desk::new());
+    ["a", "b"].iter().for_each(|key| cluster.key(key));
+    ok(&start(&cluster, &desk.seeds(1), &[]));
+    for line in [
+        "key create c --hybrid",
+        "key rotate a",
+        "share refresh b",
+        "key create d --quick-deletion",
+        "key schedule-deletion d --after 1h --yes",
+    ] {
+        ok(&cluster.operator(&line.split(' ').collect::<Vec<_>>()));
+        desk.fetch(&cluster);
+    }
+    drop(cluster);
+    desk.verifies_alike_in_parts();
+    let is_first = |file: &PathBuf| file.to_string_lossy().ends_with(".a.qvol");
+    desk.files("state").into_iter().filter(is_first).for_each(|f| fs::remove_file(f).unwrap());
+    let (files, mut losses) = ([desk.files("state"), desk.files("generation-1")].concat(), 0);
+    for file in files {
+        let bytes = fs::read(&file).unwrap();
+        truncate(&file);
+        if let Ok(folder) = Folder::open(desk.path("backup").as_ref(), Expected::Any) {
+            losses += folder.inspect(Millis(0)).short().len();
+            desk.verifies_alike_in_parts();
+        }
+        fs::write(&file, bytes).unwrap();
+    }
+    assert!(losses > 0);
 }
 
 fn damage_is_named_and_mended(cluster: &Cluster, desk: &Desk) {

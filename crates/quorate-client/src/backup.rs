@@ -40,10 +40,13 @@ mod error;
 mod fetch;
 mod findings;
 mod folder;
+mod frames;
 mod inspection;
+mod parts;
 mod proposal;
 mod review;
 mod submission;
+mod summary;
 mod watch;
 
 pub use crate::network::api::BackupStatus;

@@ -60,7 +60,7 @@ pub use decree::DecreeKind;
 pub use decree::{Decree, DecreeError, Decreed, RecoveryOrder, SignedDecree, VerifiedDecree};
 /// Not a stable interface.
 #[doc(hidden)]
-pub use manifest::Manifest;
+pub use manifest::{FrameId, Manifest, frame_id};
 /// Not a stable interface.
 #[doc(hidden)]
 pub use marks::{is_lost_name, lost_name};

@@ -6,7 +6,7 @@ use quorate_types::{CodecError, Format, Hash, Part, Reader, Writer};
 use std::collections::BTreeSet;
 
 /// The start of a frame's hash. One frame has room for three million of them.
-type FrameId = [u8; 20];
+pub type FrameId = [u8; 20];
 
 /// The frames of an offer, a backup's state, a plan or a confirmation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +22,17 @@ impl Manifest {
     #[must_use]
     pub fn new(subject: Hash, frames: &Remains) -> Self {
         Self { subject, frames: frames.0.iter().map(|frame| frame_id(frame)).collect() }
+    }
+
+    /// Lists the frames with these IDs.
+    #[must_use]
+    pub fn from_ids(subject: Hash, frames: impl Iterator<Item = FrameId>) -> Self {
+        Self { subject, frames: frames.collect() }
+    }
+
+    /// Iterates over the IDs of the listed frames.
+    pub fn ids(&self) -> impl Iterator<Item = &FrameId> {
+        self.frames.iter()
     }
 
     /// Returns the hash by which people recognise an offer with all of its content.
@@ -43,7 +54,9 @@ impl Manifest {
     }
 }
 
-fn frame_id(frame: &[u8]) -> FrameId {
+/// Returns the ID under which a manifest lists a frame.
+#[must_use]
+pub fn frame_id(frame: &[u8]) -> FrameId {
     let hash = hash32(Label::RECOVERY_HASH, &[frame]);
     std::array::from_fn(|at| hash[at])
 }

@@ -10,28 +10,34 @@ use quorate_types::{
     Cluster, CodecError, Fingerprint, Format, Millis, Part, Reader, RosterChain, Writer,
     authority::Seal,
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// The most shares on one page of an inventory.
 pub const MAX_LISTED: usize = 4096;
 
-/// A set of frames. Each proves itself or is ignored, so sources can be mixed freely.
+/// A set of frames. Each proves itself or is ignored, so sources can be mixed freely. Copies and
+/// selections share the bytes.
 ///
 /// A [`crate::Survey`] reads these formats: `RosterChain`, [`SealPart`], `SignedOrder`, `KeyRecord`,
 /// `EpochPublic`, [`crate::Paper`], [`crate::Parcel`], [`crate::Acknowledged`] and [`SignedInventory`].
 #[derive(Clone, Debug, Default)]
-pub struct Remains(pub(crate) BTreeSet<Vec<u8>>);
+pub struct Remains(pub(crate) BTreeSet<Arc<[u8]>>);
 
 impl Remains {
     /// Adds a value.
     pub fn add(&mut self, value: &impl Format) {
-        self.0.insert(value.to_bytes());
+        self.0.insert(value.to_bytes().into());
+    }
+
+    /// Adds the canonical bytes of a value.
+    pub fn add_frame(&mut self, frame: Vec<u8>) {
+        self.0.insert(frame.into());
     }
 
     /// Adds the intact frames of a volume, and returns its damage.
     pub fn add_volume(&mut self, bytes: &[u8]) -> Option<Damage> {
         let (frames, damage) = volume::read(bytes);
-        self.0.extend(frames.into_iter().map(<[u8]>::to_vec));
+        self.0.extend(frames.into_iter().map(Arc::from));
         damage
     }
 
@@ -53,7 +59,7 @@ impl Remains {
     /// Iterates over the values of one format that decode.
     pub fn all<F: Format>(&self) -> impl Iterator<Item = F> + '_ {
         let kind = F::KIND.as_bytes();
-        let frames = self.0.range(kind.to_vec()..).take_while(|frame| frame.starts_with(kind));
+        let frames = self.0.range(Arc::from(kind)..).take_while(|frame| frame.starts_with(kind));
         frames.filter_map(|frame| F::from_bytes(frame).ok())
     }
 

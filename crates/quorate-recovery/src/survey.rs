@@ -18,6 +18,7 @@ pub use rivals::Rival;
 pub use version::{Source, Version, VersionId};
 
 use crate::{
+    acknowledged::Acknowledged,
     backup::{Paper, Papers},
     decree::VerifiedDecree,
     parcel::{Parcel, epoch_id},
@@ -27,7 +28,8 @@ use judge::Judge;
 use proof::{Evidence, Tally};
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Cluster, EpochPublic, Hash, KeyName, KeyRecord, KeyVersion, Revised, SignedOrder, VerifiedOrder,
+    Cluster, EpochPublic, Hash, KeyName, KeyRecord, KeyVersion, Millis, Revised, SignedOrder,
+    VerifiedOrder,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,6 +57,8 @@ pub struct Survey {
     papers: Papers,
     /// The parcels of backups.
     parcels: Vec<Parcel>,
+    /// The time of each generation's newest parcel.
+    dealt_at: BTreeMap<Hash, Millis>,
     disks: BTreeSet<Disk>,
     doubts: Doubts,
 }
@@ -90,11 +94,18 @@ impl Survey {
     /// in the backup of a generation that has ended.
     #[must_use]
     pub fn new(cluster: Cluster, remains: &Remains, adopted: &[KeyName]) -> Self {
-        Self::choosing(cluster, remains, adopted, Some(&[]))
+        let pages = (remains.all(), |_: &Hash| true);
+        let mut survey = Self::of_state(cluster, remains, adopted, Some(&[]), pages, None);
+        let mut parcels = Vec::from_iter(remains.all());
+        parcels.retain(|parcel| survey.add_backup(parcel, adopted));
+        survey.parcels = parcels;
+        survey.compare_dealers();
+        survey
     }
 
     /// Does [`Self::new`] with the IDs of chosen [`Rival`]s. `None` applies the rules by which earlier
-    /// releases wrote their plans. Not a stable interface.
+    /// releases wrote their plans. It keeps no parcels, so it is not for a custodian's
+    /// [check](Self::check). Not a stable interface.
     #[doc(hidden)]
     #[must_use]
     pub fn choosing(
@@ -102,6 +113,50 @@ impl Survey {
         remains: &Remains,
         adopted: &[KeyName],
         chosen: Option<&[u64]>,
+    ) -> Self {
+        let pages = (remains.all(), |_: &Hash| true);
+        let survey = Self::of_state(cluster, remains, adopted, chosen, pages, None);
+        survey.counting(remains.all(), adopted)
+    }
+
+    /// Does [`Self::choosing`] for some of a backup's keys. `remains` has their orders and records. The
+    /// pages come with a test for the hashes of those orders, and may be about other keys too, as may the
+    /// parcels. `highest` is the other keys' [`Self::highest_threshold`]. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_part(
+        cluster: Cluster,
+        remains: &Remains,
+        pages: (impl Iterator<Item = Acknowledged>, impl Fn(&Hash) -> bool),
+        parcels: impl Iterator<Item = Parcel>,
+        highest: Option<usize>,
+    ) -> Self {
+        Self::of_state(cluster, remains, &[], Some(&[]), pages, highest).counting(parcels, &[])
+    }
+
+    /// Returns the highest threshold of all versions. Orders about no known key need as many
+    /// acknowledgements. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn highest_threshold(&self) -> Option<usize> {
+        let committees = self.versions.values().map(|v| &v.newest().public().committee);
+        committees.map(|committee| committee.threshold().as_usize()).max()
+    }
+
+    fn counting(mut self, parcels: impl Iterator<Item = Parcel>, adopted: &[KeyName]) -> Self {
+        parcels.for_each(|parcel| _ = self.add_backup(&parcel, adopted));
+        self.compare_dealers();
+        self
+    }
+
+    /// Verifies everything but parcels.
+    fn of_state(
+        cluster: Cluster,
+        remains: &Remains,
+        adopted: &[KeyName],
+        chosen: Option<&[u64]>,
+        (pages, is_wanted): (impl Iterator<Item = Acknowledged>, impl Fn(&Hash) -> bool),
+        highest: Option<usize>,
     ) -> Self {
         let judge = Judge::new(&cluster, remains, adopted, chosen.is_some());
         let mut survey = Self {
@@ -118,6 +173,7 @@ impl Survey {
             values: BTreeMap::new(),
             papers: Papers::default(),
             parcels: Vec::new(),
+            dealt_at: BTreeMap::new(),
             disks: BTreeSet::new(),
             doubts: Doubts { lacks_seal: judge.lacks_seal(), ..Doubts::default() },
         };
@@ -130,10 +186,10 @@ impl Survey {
         let unbelieved: Vec<_> =
             births.iter().filter_map(|record| survey.add_birth(&judge, record)).collect();
         survey.versions.retain(|id, _| !survey.doubts.ambiguous.contains(id));
-        later.iter().for_each(|record| survey.add_epoch(&judge, record));
-        let committees = survey.versions.values().map(|v| &v.newest().public().committee);
-        let highest = committees.map(|committee| committee.threshold().as_usize()).max();
-        survey.tally = Tally::new(&survey.cluster, remains, highest);
+        drop(births);
+        later.into_iter().for_each(|record| survey.add_epoch(&judge, &record));
+        let highest = highest.max(survey.highest_threshold());
+        survey.tally = Tally::new(&survey.cluster, pages, is_wanted, highest);
         remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
         contests.iter().flatten().for_each(|(key, claims)| survey.end_contest(&judge, key, claims));
         survey.weigh_orders(|hash| judge.is_sealed(hash));
@@ -150,8 +206,6 @@ impl Survey {
         survey.unite_seatings();
         survey.add_papers(remains);
         remains.all().for_each(|inventory| survey.add_inventory(&inventory));
-        remains.all().for_each(|parcel| survey.add_backup(parcel, adopted));
-        survey.compare_dealers();
         survey
     }
 

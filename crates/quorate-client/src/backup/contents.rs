@@ -4,10 +4,14 @@
 //! It leaves out the dealt shares: a plan names each version that lacks them, and people remove those of
 //! ended generations.
 
+use super::frames::Frames;
 use crate::disk::volumes::read_volumes;
-use quorate_recovery::{Authored, Manifest, Remains, names};
-use quorate_types::{Cluster, Hash, PartyName, invitation};
-use std::{collections::BTreeMap, path::PathBuf};
+use quorate_recovery::{Authored, FrameId, Manifest, Remains, frame_id, names};
+use quorate_types::{Cluster, Format, Hash, PartyName, RosterChain, invitation};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 /// The file in which a fetch leaves its signed manifest.
 pub(super) const FILE: &str = "fetched.qvol";
@@ -16,13 +20,33 @@ pub(super) const FILE: &str = "fetched.qvol";
 pub(crate) fn list(cluster: &Cluster, files: &[PathBuf]) -> Option<Manifest> {
     let mut state = None;
     for file in files {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        if names::twin(&name.to_ascii_lowercase()).is_some() {
+        if is_state(file) {
             // Callers read these files too, and report their damage.
             drop(read_volumes(file, state.get_or_insert_with(Remains::default)));
         }
     }
     state.map(|state| Manifest::new(subject(cluster), &state))
+}
+
+/// Returns whether a file has the name of a backup's state.
+pub(super) fn is_state(file: &Path) -> bool {
+    names::twin(&file.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase())
+        .is_some()
+}
+
+/// Does [`list`] and [`missed_by`] for the frames of an index, and the folder's roster file.
+pub(super) fn of_index(
+    cluster: &Cluster,
+    index: &Frames,
+    chain: Option<RosterChain>,
+) -> (Option<Manifest>, Option<PartyName>) {
+    let lists = index.load(index.all().iter().filter(|frame| frame.is::<Manifest>()));
+    let chain = chain.map(|chain| frame_id(&chain.to_bytes()));
+    let has = |id: &FrameId| index.has(id) || chain == Some(*id);
+    let missed = fetched(cluster, &lists).find(|(list, _)| !list.ids().all(has));
+    let state = index.all().iter().filter(|frame| frame.is_state).map(|frame| frame.id);
+    let list = index.has_state.then(|| Manifest::from_ids(subject(cluster), state));
+    (list, missed.map(|(_, operator)| operator))
 }
 
 /// Returns the code that people compare.

@@ -58,8 +58,8 @@ impl Checked {
 /// [`BackupError::OtherSeed`].
 pub fn check(folder: &Folder, seed: &Seed, now: Millis) -> Result<Checked, BackupError> {
     let (account, name) = place(folder, seed)?;
-    let check = folder.survey.check(seed, now).ok_or_else(|| other_seed(folder, seed))?;
-    let numbers = folder.survey.papers().generations().into_iter().map(|a| a.generation.number());
+    let check = folder.survey().check(seed, now).ok_or_else(|| other_seed(folder, seed))?;
+    let numbers = folder.summary.papers.generations().into_iter().map(|a| a.generation.number());
     let newer = numbers.max().filter(|newest| *newest > account.generation.number());
     Ok(Checked { name, check, short: folder.contents(account, now).short, newer })
 }
@@ -100,7 +100,7 @@ pub fn destroy(
     now: Millis,
 ) -> Result<Destruction, BackupError> {
     let (account, name) = place(folder, seed)?;
-    let (own, survey) = (&account.generation, &folder.survey);
+    let (own, survey) = (&account.generation, folder.survey());
     let is_successor = |other: &&GenerationAccount| {
         other.generation.number() > own.number()
             && other.content_custodians().count() >= other.generation.threshold().as_usize()
@@ -115,7 +115,7 @@ pub fn destroy(
         let restores = |hash: &_| version.backed_up(hash).is_some_and(|(dealers, t)| dealers >= t);
         version.may_return_from(&generation)
             && !successors.iter().any(restores)
-            && folder.is_living(id, now)
+            && folder.summary.is_living(id, now)
     });
     let only_here = only_here.map(|(id, _)| id.clone()).collect();
     let fingerprint = *folder.cluster().fingerprint();
@@ -129,8 +129,11 @@ fn place<'a>(
     folder: &'a Folder,
     seed: &Seed,
 ) -> Result<(&'a GenerationAccount, PartyName), BackupError> {
+    if !folder.survey().versions().keys().eq(folder.summary.versions.keys()) {
+        return Err(BackupError::Invalid("the files have changed since they were opened".into()));
+    }
     let key = seed.public();
-    let mut accounts = folder.survey.papers().generations().into_iter().rev();
+    let mut accounts = folder.summary.papers.generations().into_iter().rev();
     let found = accounts.find_map(|account| Some((account, name_in(&account.generation, &key)?)));
     found.ok_or_else(|| other_seed(folder, seed))
 }
@@ -141,7 +144,7 @@ fn name_in(generation: &Generation, key: &PublicKey) -> Option<PartyName> {
 }
 
 fn other_seed(folder: &Folder, seed: &Seed) -> BackupError {
-    let accounts = folder.survey.papers().generations().into_iter();
+    let accounts = folder.summary.papers.generations().into_iter();
     BackupError::OtherSeed {
         key: short_key(&seed.public()),
         cluster: folder.cluster().roster().cluster.clone(),

@@ -52,6 +52,27 @@ impl Backups<'_> {
     pub async fn fetch(
         &self,
         dir: &Path,
+        progress: impl FnMut(FetchProgress<'_>),
+    ) -> Result<Fetched, BackupError> {
+        self.fetch_and(Folder::open, dir, progress).await
+    }
+
+    /// Like [`Self::fetch`], and verifies with [`Folder::open_in_parts`], which needs far less memory.
+    ///
+    /// # Errors
+    /// As [`Self::fetch`].
+    pub async fn fetch_in_parts(
+        &self,
+        dir: &Path,
+        progress: impl FnMut(FetchProgress<'_>),
+    ) -> Result<Fetched, BackupError> {
+        self.fetch_and(Folder::open_in_parts, dir, progress).await
+    }
+
+    async fn fetch_and(
+        &self,
+        open: fn(&Path, Expected<'_>) -> Result<Folder, BackupError>,
+        dir: &Path,
         mut progress: impl FnMut(FetchProgress<'_>),
     ) -> Result<Fetched, BackupError> {
         self.operator.try_newer_roster().await;
@@ -77,7 +98,7 @@ impl Backups<'_> {
                 .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
         }
         progress(FetchProgress::Verifying);
-        let mut folder = Folder::open(dir, Expected::Cluster(&cluster))?;
+        let mut folder = open(dir, Expected::Cluster(&cluster))?;
         if let Err(error) = folder.sign_contents(dir, self.operator.identity()) {
             copied.warnings.push(format!("the manifest is not written: {error}"));
         }
@@ -126,21 +147,22 @@ impl Folder {
         let Some(generation) = order.generation.as_ref().map(|generation| generation.hash()) else {
             return Ok(Vec::new());
         };
-        if self.survey.papers().decree(&newest.hash()).is_none() {
+        if self.summary.papers.decree(&newest.hash()).is_none() {
             let order = newest.hash().short();
             return Err(BackupError::Stale(format!("no coordinator's files have order {order}")));
         }
         // The roster file may be newer than the volumes, and a restore follows the newest roster.
-        if self.survey.doubts().lacks_seal {
+        if self.summary.doubts.lacks_seal {
             let text = "no coordinator's files have the whole seal of the newest roster";
             return Err(BackupError::Stale(text.into()));
         }
+        let backed_up = self.summary.backed_up(&generation);
         let short = |id: VersionId| {
-            let Some(version) = self.survey.versions().get(&id) else {
+            let Some(version) = self.summary.versions.get(&id) else {
                 return Some(ShortVersion::absent(id));
             };
-            let undealt = (0, version.dealers_needed());
-            let (dealers, t) = version.backed_up(&generation).unwrap_or(undealt);
+            let undealt = (0, version.needed);
+            let (dealers, t) = backed_up(version).unwrap_or(undealt);
             (dealers < t).then_some(ShortVersion { id, dealers, needed: Some(t) })
         };
         let versions = keys.iter().flat_map(|key| living_versions(key, now));

@@ -1,17 +1,21 @@
 //! A folder with the files of a backup, read and verified without a network.
 
-use super::{BackupError, contents};
+use super::{
+    BackupError, contents,
+    frames::Frames,
+    parts,
+    summary::{Dealers, Summary},
+};
 use crate::disk::{
     file,
     volumes::{DamagedFile, read_volumes},
 };
-use quorate_crypto::PublicKey;
-use quorate_host::tree;
-use quorate_recovery::{Manifest, Parcel, Remains, Survey, VersionId, names};
-use quorate_types::{Cluster, Fingerprint, Hash, RosterChain, armor};
+use quorate_recovery::{Doubts, Manifest, Remains, Survey, names};
+use quorate_types::{Cluster, Fingerprint, Millis, RosterChain, armor};
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::OnceLock,
 };
 
 /// The file with the newest roster chain, from which new homes are made.
@@ -29,13 +33,17 @@ pub enum Expected<'a> {
     Cluster(&'a Cluster),
 }
 
+/// The bytes of frames that [`Folder::open_in_parts`] verifies together.
+const PART_BYTES: usize = 8 << 20;
+
 /// The verified content of a backup folder.
 #[derive(Debug)]
 pub struct Folder {
-    pub(super) survey: Survey,
+    dir: PathBuf,
+    cluster: Cluster,
+    survey: OnceLock<Survey>,
+    pub(super) summary: Summary,
     pub(super) damaged: Vec<DamagedFile>,
-    /// For each generation, the versions that were dealt and whose records are not in the folder.
-    pub(super) unrecorded: BTreeSet<(Hash, VersionId)>,
     pub(super) contents: Option<Manifest>,
     /// Whether the state has lost something since it was fetched.
     pub(super) is_incomplete: bool,
@@ -48,24 +56,52 @@ impl Folder {
     /// [`BackupError::Io`], [`BackupError::NoBackup`], [`BackupError::OtherCluster`],
     /// [`BackupError::SeveralClusters`].
     pub fn open(dir: &Path, expected: Expected<'_>) -> Result<Self, BackupError> {
-        let mut remains = Remains::default();
-        let mut damaged = read_volumes(dir, &mut remains).map_err(BackupError::at(dir))?;
-        stored_chain(dir).iter().for_each(|chain| remains.add(chain));
+        Self::verify(dir, expected, usize::MAX)
+    }
+
+    /// Like [`Self::open`], with only a few hundred keys in memory at a time. For a larger backup, the
+    /// first call of [`Self::survey`] reads the files again, as they are then.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_in_parts(dir: &Path, expected: Expected<'_>) -> Result<Self, BackupError> {
+        Self::verify(dir, expected, PART_BYTES)
+    }
+
+    /// Like [`Self::open_in_parts`], with parts of this size. Not a stable interface.
+    #[doc(hidden)]
+    pub fn verify(
+        dir: &Path,
+        expected: Expected<'_>,
+        part_bytes: usize,
+    ) -> Result<Self, BackupError> {
+        let (index, mut damaged) = Frames::scan(dir)?;
+        let mut chains = index.load(index.all().iter().filter(|frame| frame.is::<RosterChain>()));
+        stored_chain(dir).iter().for_each(|chain| chains.add(chain));
         let empty = BackupError::NoBackup(dir.to_owned(), damaged.len());
-        let Some(cluster) = choose(&remains, expected)? else { return Err(empty) };
-        let survey = Survey::new(cluster, &remains, &[]);
-        if survey.papers().generations().is_empty() {
+        let Some(cluster) = choose(&chains, expected)? else { return Err(empty) };
+        let (survey, mut summary) = (OnceLock::new(), Summary::default());
+        if index.all().iter().map(|frame| frame.length).sum::<usize>() > part_bytes {
+            summary = parts::summarise(&index, &cluster, &chains, part_bytes);
+        } else {
+            let (mut remains, mut dealers) = (index.load(index.all()), Dealers::default());
+            remains.append(chains);
+            remains.all().for_each(|parcel| dealers.add(&cluster, &parcel, |_| true));
+            summary
+                .add(survey.get_or_init(|| Survey::new(cluster.clone(), &remains, &[])), dealers);
+        }
+        let (contents, missed_by) = contents::of_index(&cluster, &index, stored_chain(dir));
+        index.finish()?;
+        if summary.papers.generations().is_empty() {
             return Err(empty);
         }
         let stored = stored_chain(dir).and_then(|chain| Cluster::from_genesis(&chain.0).ok());
-        let is_usable =
-            stored.is_some_and(|stored| stored.fingerprint() == survey.cluster().fingerprint());
+        let is_usable = stored.is_some_and(|stored| stored.fingerprint() == cluster.fingerprint());
         if !is_usable && dir.join(names::STATE).is_dir() {
             let reason = "it is missing or no roster of this cluster (`quorate backup fetch` writes it \
                           again, and --roster also takes the folder)";
             damaged.push(DamagedFile { path: dir.join(ROSTER), reason: reason.into() });
         }
-        let missed_by = contents::missed_by(survey.cluster(), &remains);
         damaged.extend(missed_by.iter().map(|operator| DamagedFile {
             path: dir.join(contents::FILE),
             reason: format!(
@@ -73,13 +109,8 @@ impl Folder {
                  another copy, or remove this file to go on without that part)"
             ),
         }));
-        Ok(Self {
-            unrecorded: unrecorded(&survey, &remains),
-            contents: contents::list(survey.cluster(), &tree::files(dir).0),
-            is_incomplete: missed_by.is_some(),
-            survey,
-            damaged,
-        })
+        let (dir, is_incomplete) = (dir.to_owned(), missed_by.is_some());
+        Ok(Self { dir, cluster, survey, summary, damaged, contents, is_incomplete })
     }
 
     /// Returns the code of the rosters, orders and restrictions in the folder, which a recovery's plan
@@ -92,13 +123,33 @@ impl Folder {
     /// Returns everything that the files prove.
     #[must_use]
     pub fn survey(&self) -> &Survey {
-        &self.survey
+        self.survey.get_or_init(|| {
+            let mut remains = Remains::default();
+            // A survey shows what it lacks.
+            drop(read_volumes(&self.dir, &mut remains));
+            stored_chain(&self.dir).iter().for_each(|chain| remains.add(chain));
+            Survey::new(self.cluster.clone(), &remains, &[])
+        })
+    }
+
+    /// Returns the survey's doubts, except those about orders. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn doubts(&self) -> &Doubts {
+        &self.summary.doubts
+    }
+
+    /// Returns the time of the newest order, which may be a backup order.
+    #[must_use]
+    pub fn newest_order(&self) -> Millis {
+        let times = self.summary.papers.decrees().map(|order| order.decree().issued_at);
+        times.fold(self.summary.state_at, Ord::max)
     }
 
     /// Returns the newest roster chain.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
-        self.survey.cluster()
+        &self.cluster
     }
 }
 
@@ -129,21 +180,4 @@ fn choose(remains: &Remains, expected: Expected<'_>) -> Result<Option<Cluster>, 
         }
         _ => longest,
     }))
-}
-
-/// Finds the versions that a survey cannot see, because their records are lost.
-fn unrecorded(survey: &Survey, remains: &Remains) -> BTreeSet<(Hash, VersionId)> {
-    let mut dealers: BTreeMap<(Hash, VersionId), BTreeSet<PublicKey>> = BTreeMap::new();
-    let is_ours = |parcel: &Parcel| survey.cluster().entry_of(parcel.author()).is_some();
-    for parcel in remains.all().filter(is_ours) {
-        for piece in &parcel.body().pieces {
-            let id = (piece.share.key.clone(), piece.share.version);
-            if !survey.versions().contains_key(&id) {
-                let occasion = parcel.body().header.occasion;
-                dealers.entry((occasion, id)).or_default().insert(*parcel.author());
-            }
-        }
-    }
-    // One lying node could invent a version, and make every backup look incomplete.
-    dealers.into_iter().filter(|(_, dealers)| dealers.len() > 1).map(|(id, _)| id).collect()
 }

@@ -83,7 +83,7 @@ impl Folder {
     /// Counts what each generation has. A key whose deletion was due before `now` is not missed.
     #[must_use]
     pub fn inspect(&self, now: Millis) -> Inspection {
-        let accounts = self.survey.papers().generations().into_iter();
+        let accounts = self.summary.papers.generations().into_iter();
         let generations: Vec<_> = accounts.map(|account| self.contents(account, now)).collect();
         let judge = |file: &DamagedFile| Damaged {
             path: file.path.clone(),
@@ -95,30 +95,27 @@ impl Folder {
 
     pub(super) fn contents(&self, account: &GenerationAccount, now: Millis) -> GenerationContents {
         let hash = account.generation.hash();
-        let order = self.survey.papers().newest_backup().and_then(|newest| newest.backup());
+        let order = self.summary.papers.newest_backup().and_then(|newest| newest.backup());
         let order = order.filter(|order| order.generation.as_ref() == Some(&account.generation));
         let (mut whole, mut short) = (BTreeMap::new(), Vec::new());
-        for (id, version) in self.survey.versions() {
+        let backed_up = self.summary.backed_up(&hash);
+        for (id, version) in &self.summary.versions {
             let is_covered = order.is_some_and(|order| order.coverage.includes(&id.0));
-            let undealt = (0, version.dealers_needed());
-            match version.backed_up(&hash).or(is_covered.then_some(undealt)) {
+            let undealt = (0, version.needed);
+            match backed_up(version).or(is_covered.then_some(undealt)) {
                 Some((dealers, t)) if dealers >= t => *whole.entry((dealers, t)).or_default() += 1,
-                Some((dealers, t)) if self.is_living(id, now) => {
+                Some((dealers, t)) if self.summary.is_living(id, now) => {
                     short.push(ShortVersion { id: id.clone(), dealers, needed: Some(t) });
                 }
                 _ => {}
             }
         }
-        let unrecorded = self.unrecorded.iter().filter(|(generation, _)| *generation == hash);
-        let unrecorded = unrecorded.filter(|(_, id)| self.is_living(id, now));
+        let unrecorded =
+            self.summary.unrecorded.iter().filter(|(generation, _)| *generation == hash);
+        let unrecorded = unrecorded.filter(|(_, id)| self.summary.is_living(id, now));
         short.extend(unrecorded.map(|(_, id)| ShortVersion::absent(id.clone())));
-        let dealt_at = self.survey.dealt_at(&hash);
+        let dealt_at = self.summary.dealt_at.get(&hash).copied();
         GenerationContents { account: account.clone(), dealt_at, whole, short }
-    }
-
-    pub(super) fn is_living(&self, (key, version): &VersionId, now: Millis) -> bool {
-        let state = self.survey.claimed_state(key);
-        state.deletion.iter().chain(state.version_deletions().get(version)).all(|at| *at > now)
     }
 
     fn is_loss(&self, path: &Path, generations: &[GenerationContents]) -> bool {

@@ -31,6 +31,14 @@ pub struct DamagedFile {
 /// # Errors
 /// Fails if `path` itself cannot be read.
 pub fn read_volumes(path: &Path, remains: &mut Remains) -> io::Result<Vec<DamagedFile>> {
+    visit_volumes(path, |_, bytes| remains.add_volume(bytes))
+}
+
+/// Like [`read_volumes`], and gives the bytes of each volume to `take`, which returns its damage.
+pub(crate) fn visit_volumes(
+    path: &Path,
+    mut take: impl FnMut(&Path, &[u8]) -> Option<Damage>,
+) -> io::Result<Vec<DamagedFile>> {
     let (files, unreadable) = tree::files(path);
     let mut damaged = Vec::new();
     for (failed, error) in unreadable {
@@ -46,7 +54,7 @@ pub fn read_volumes(path: &Path, remains: &mut Remains) -> io::Result<Vec<Damage
     };
     for file in files.into_iter().filter(is_volume) {
         let reason = match read(&file) {
-            Ok(bytes) => (remains.add_volume(&bytes).as_ref().map(Damage::to_string))
+            Ok(bytes) => (take(&file, &bytes).as_ref().map(Damage::to_string))
                 .or_else(|| is_misnamed(&file, &bytes).then(|| MISNAMED.to_owned())),
             Err(error) => Some(error.to_string()),
         };

@@ -72,6 +72,7 @@ impl Folder {
         let then = before.and_then(|before| known.chain().get(..=before.chain().len()));
         let then = then.and_then(|chain| Cluster::from_genesis(chain).ok());
         let plan = Plan::read(then.as_ref().unwrap_or(known), &file)?;
+        drop(file);
         Ok(plan.into_recovery(&self.signatures())?)
     }
 

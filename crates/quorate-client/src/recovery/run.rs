@@ -91,6 +91,7 @@ impl Dealings {
         let unexpired = Unexpired::new(&recovery, &recovery.plan().sources(folder.plan_file()?)?);
         let (files, damaged) = folder.dealings();
         let dealt = Dealt { recovery, parcels: files.all().collect() };
+        drop(files);
         Ok(Self { readiness: dealt.readiness(damaged), dealt: Arc::new(dealt), unexpired })
     }
 

@@ -2,7 +2,7 @@
 //! may never have been submitted, or was vetoed.
 
 use super::{Survey, last_recovery};
-use crate::{acknowledged::Acknowledged, plan::is_hold, remains::Remains};
+use crate::{acknowledged::Acknowledged, plan::is_hold};
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Cluster, Committee, Hash, KeyName, VerifiedOrder,
@@ -40,7 +40,13 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn new(cluster: &Cluster, remains: &Remains, highest: Option<usize>) -> Self {
+    /// Keeps what the pages say about the wanted hashes.
+    pub(super) fn new(
+        cluster: &Cluster,
+        pages: impl Iterator<Item = Acknowledged>,
+        is_wanted: impl Fn(&Hash) -> bool,
+        highest: Option<usize>,
+    ) -> Self {
         let since_seal = cluster.sealing_roster().version..=cluster.roster().version;
         let nodes = since_seal.filter_map(|at| cluster.roster_at(at)).flat_map(|(r, _)| &r.nodes);
         let mut tally = Self {
@@ -48,10 +54,10 @@ impl Tally {
             threshold: highest.unwrap_or(cluster.roster().nodes.len() / 2 + 1),
             ..Self::default()
         };
-        for page in remains.all::<Acknowledged>() {
+        for page in pages {
             let Some(node) = page.signer(cluster) else { continue };
             tally.signers.insert(node.identity);
-            for (hash, holds) in page.entries() {
+            for (hash, holds) in page.entries().filter(|(hash, _)| is_wanted(hash)) {
                 let known = tally.holds.entry(hash).or_default().entry(node.identity);
                 known.and_modify(|known| *known = holds.max(*known)).or_insert(holds);
             }

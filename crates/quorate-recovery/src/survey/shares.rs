@@ -18,7 +18,7 @@ impl Survey {
     /// Returns the time of the newest parcel for a generation, by its dealer's clock.
     #[must_use]
     pub fn dealt_at(&self, generation: &Hash) -> Option<Millis> {
-        self.parcels_for(generation).map(|parcel| parcel.body().header.at).max()
+        self.dealt_at.get(generation).copied()
     }
 
     pub(crate) fn parcels_for(&self, generation: &Hash) -> impl Iterator<Item = &Parcel> {
@@ -41,14 +41,15 @@ impl Survey {
         }
     }
 
-    pub(super) fn add_backup(&mut self, parcel: Parcel, adopted: &[KeyName]) {
+    /// Returns whether the parcel is a node's for a generation.
+    pub(super) fn add_backup(&mut self, parcel: &Parcel, adopted: &[KeyName]) -> bool {
         let header = &parcel.body().header;
-        let Some(account) = self.papers.generation(&header.occasion) else { return };
+        let Some(account) = self.papers.generation(&header.occasion) else { return false };
         if !parcel.belongs_to(&self.cluster)
             || header.custodian.is_some()
             || self.cluster.entry_of(&header.dealer).is_none()
         {
-            return;
+            return false;
         }
         let (generation, has_ended) = (account.generation.clone(), account.has_ended());
         for piece in &parcel.body().pieces {
@@ -69,7 +70,9 @@ impl Survey {
                 source.restorable.insert(member);
             }
         }
-        self.parcels.push(parcel);
+        let newest = self.dealt_at.entry(header.occasion).or_default();
+        *newest = header.at.max(*newest);
+        true
     }
 
     /// Notes the hybrid versions whose members contradict each other, and who is outvoted.

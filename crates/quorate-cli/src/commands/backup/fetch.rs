@@ -31,7 +31,7 @@ pub(super) async fn run(cx: &Context, args: &BackupFetch) -> Result<FetchReport,
         _ => line.show("verifying the files …"),
     };
     let Fetched { copied, folder, state, missing, .. } =
-        Backups::new(&operator).fetch(&args.dir, show).await?;
+        Backups::new(&operator).fetch_in_parts(&args.dir, show).await?;
     let missing = missing.map_err(Failure::from);
     let version = folder.cluster().roster().version;
     let report = FetchReport { copied, verified: Verified::new(folder), state, missing };

@@ -14,7 +14,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::backup::{Damaged, Expected, Folder, GenerationContents, Inspection};
-use quorate_types::{Fingerprint, Millis, text::one_line};
+use quorate_types::{Fingerprint, text::one_line};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -41,7 +41,8 @@ pub(super) fn run(cx: &Context, args: &BackupVerify) -> Result<Verified, Failure
         (None, None) => Expected::Any,
     };
     let is_known = !matches!(expected, Expected::Any);
-    Ok(Verified { is_known, check: args.check, ..Verified::new(open(&args.dir, expected)?) })
+    let folder = working("verifying the files", || Folder::open_in_parts(&args.dir, expected))?;
+    Ok(Verified { is_known, check: args.check, ..Verified::new(folder) })
 }
 
 /// Reads a folder under a progress line.
@@ -63,20 +64,13 @@ impl Verified {
         Self { inspection: folder.inspect(now()), folder, is_known: true, check: false }
     }
 
-    /// Returns the time of the newest order, which may be a backup order.
-    fn newest_order(&self) -> Millis {
-        let survey = self.folder.survey();
-        let times = survey.papers().decrees().map(|order| order.decree().issued_at);
-        times.fold(survey.state_at(), Ord::max)
-    }
-
     fn faulty(&self) -> Vec<String> {
-        describe::dealers(self.folder.cluster(), &self.folder.survey().doubts().faulty_dealers)
+        describe::dealers(self.folder.cluster(), &self.folder.doubts().faulty_dealers)
     }
 
     /// Names what the verification has left out.
     fn doubts(&self) -> Vec<String> {
-        let doubts = self.folder.survey().doubts();
+        let doubts = self.folder.doubts();
         let unbelieved: Vec<String> =
             doubts.unbelieved_keys.iter().map(|k| k.to_string()).collect();
         let ambiguous: Vec<String> = doubts.ambiguous.iter().map(describe::version).collect();
@@ -107,7 +101,7 @@ impl Render for Verified {
         let mut lines = vec![
             format!("backup of cluster {}, roster version {}", roster.cluster, roster.version),
             field("fingerprint", format!("{}{advice}", cluster.fingerprint())),
-            field("newest order", render::time(self.newest_order())),
+            field("newest order", render::time(self.folder.newest_order())),
         ];
         lines.extend(self.inspection.generations.iter().flat_map(generation));
         lines.extend(self.inspection.damaged.iter().map(damaged));
@@ -134,7 +128,7 @@ impl Render for Verified {
             "cluster": cluster.roster().cluster.as_str(),
             "fingerprint": cluster.fingerprint().to_string(),
             "roster_version": cluster.roster().version,
-            "state_at": self.newest_order().0,
+            "state_at": self.folder.newest_order().0,
             "code": self.folder.code(),
             "whole": self.inspection.is_whole(),
             "generations": generations.collect::<Vec<_>>(),

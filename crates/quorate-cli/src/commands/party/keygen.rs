@@ -83,7 +83,9 @@ pub(super) fn restore(
 pub(super) fn read_cluster(args: &Keygen) -> Result<Option<Cluster>, Failure> {
     let Some(roster) = &args.roster else { return Ok(None) };
     let chain = match roster.is_dir() {
-        true => RosterChain(Folder::open(roster, Expected::Any)?.cluster().chain().to_vec()),
+        true => {
+            RosterChain(Folder::open_in_parts(roster, Expected::Any)?.cluster().chain().to_vec())
+        }
         false => text_file::read_armored(Title::ROSTER, roster)?,
     };
     let cluster = match &args.fingerprint {
