@@ -383,7 +383,11 @@ impl Inner {
     /// fork.
     fn verify_chain(&self, rosters: &[Vec<u8>]) -> Result<Cluster, RosterError> {
         let chain = rosters.iter().map(|bytes| SignedRoster::from_bytes(bytes));
-        Cluster::verify(self.cluster().fingerprint(), &chain.collect::<Result<Vec<_>, _>>()?)
+        let (chain, known) = (chain.collect::<Result<Vec<_>, _>>()?, self.cluster());
+        if known.chain() == chain {
+            return Ok(Cluster::clone(&known));
+        }
+        Cluster::verify(known.fingerprint(), &chain)
     }
 
     /// Stores and uses a chain that extends the known one, and ignores a shorter one. `bad` creates

@@ -67,7 +67,10 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         custody => custody?,
     };
     // The cluster has answered, so add the details and what the logs show.
-    let history = History::read(&client, &custody, args.uses.into()).await;
+    let (history, identities) = tokio::join!(
+        Box::pin(History::read(&client, &custody, args.uses.into())),
+        Box::pin(identities::read(operator.as_ref(), &custody))
+    );
     if let Some(file) = &args.statement {
         write_statement(&client, &custody, &owners, &history, file)?;
         let file = file.display();
@@ -77,7 +80,6 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         Some(state) => client.destruction_receipts(state).await?,
         None => Receipts::default(),
     };
-    let identities = Box::pin(identities::read(operator.as_ref(), &custody)).await;
     Ok(CustodyReport { owners, details: Ok((custody, history, receipts, identities)) }.report())
 }
 

@@ -27,6 +27,10 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use tokio::sync::Semaphore;
+
+/// The most logs that one node searches for a reader at once.
+const SEARCHES_AT_ONCE: usize = 6;
 
 /// A log that could not be read completely.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -405,6 +409,11 @@ impl Logs {
     /// Reads one page of each open log that `choose` accepts. `choose` may adapt the query.
     async fn read(&mut self, choose: impl Fn(&Log, &mut UseQuery) -> bool) -> Vec<Use> {
         let client = &self.client;
+        // A node keeps the logs of all its former identities, and admits only a few searches at once.
+        let turns = self.logs.iter().map(|log| log.keeper.unwrap_or(log.node).index);
+        let turns = &std::collections::BTreeMap::from_iter(
+            turns.map(|node| (node, Semaphore::new(SEARCHES_AT_ONCE))),
+        );
         let mut calls = Vec::new();
         for log in self.logs.iter_mut().filter(|log| log.is_open()) {
             let mut query = page::query(client, self.selection.clone(), log.rest.clone(), MAX_PAGE);
@@ -413,8 +422,10 @@ impl Logs {
             }
             if choose(log, &mut query) {
                 calls.push(async move {
+                    let asked = log.keeper.unwrap_or(log.node);
+                    let _turn = turns[&asked.index].acquire().await;
                     let begun = Instant::now();
-                    let page = page::fetch(client, &log.keeper.unwrap_or(log.node), &query).await;
+                    let page = page::fetch(client, &asked, &query).await;
                     log.fruitless += begun.elapsed();
                     (log, query, page)
                 });
