@@ -4,6 +4,8 @@
 mod age;
 mod board;
 mod commands;
+mod drain;
+mod large;
 mod mandates;
 mod news;
 mod plan;
@@ -15,10 +17,22 @@ pub(crate) mod seed;
 use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use rustix::process::Pid;
 use serde_json::Value;
-use std::time::Instant;
+use std::{process::Output, time::Instant};
 
 fn ask(cluster: &Cluster, args: &[&str]) -> Value {
     json(&cluster.operator(&[&["--output", "json"], args].concat()))
+}
+
+fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+    cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"")
+}
+
+/// Has the first operator propose an order, and the second approve it.
+fn agree(cluster: &Cluster, line: &str) -> Output {
+    let proposed = ok(&run(cluster, "operator-1", line));
+    let (_, id) = proposed.rsplit_once("quorate order approve ").unwrap();
+    let id = id.split_whitespace().next().unwrap();
+    run(cluster, "operator-2", &format!("order approve {id} --yes"))
 }
 
 fn committee(cluster: &Cluster, key: &str) -> Vec<u16> {
@@ -174,10 +188,15 @@ fn setting(name: &str, default: u64) -> u64 {
 /// production.
 fn seeded(keys: u64) -> Cluster {
     let nodes = u16::try_from(setting("QUORATE_NODES", 5)).unwrap();
-    let mut cluster = Cluster::of(nodes).threshold(nodes / 2 + 1).log_filter("info").start();
+    with_keys(Cluster::of(nodes).threshold(nodes / 2 + 1).log_filter("info").start(), keys, nodes)
+}
+
+/// Seeds a new cluster with keys that are placed on the nodes up to `last`.
+fn with_keys(mut cluster: Cluster, keys: u64, last: u16) -> Cluster {
+    let nodes = (1..).take_while(|node| cluster.is_started(*node)).last().unwrap();
     cluster.stop_coordinator();
     (1..=nodes).for_each(|node| assert!(cluster.stop(node).success()));
-    seed::seed(&cluster.home(""), keys, nodes.into());
+    seed::seed_on(&cluster.home(""), keys, nodes.into(), last);
     for node in 1..=nodes {
         cluster.start_node_with(node, DEPLOYED);
         eventually("a node starts", || cluster.is_healthy(node));

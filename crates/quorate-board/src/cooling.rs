@@ -180,10 +180,7 @@ impl Part for Announcement {
 /// Returns the hash by which a veto names a posting, or what the posting announces.
 #[must_use]
 pub fn subject(posting: &crate::VerifiedPosting) -> Hash {
-    match posting.notice() {
-        Notice::Announcement(announced) => announced.subject(&posting.posting().fingerprint),
-        _ => posting.hash(),
-    }
+    posting.subject
 }
 
 /// Returns whether a posting can give something, or end a restriction, once it has passed.
@@ -222,8 +219,7 @@ pub fn restricts(notice: &Notice) -> bool {
 #[doc(hidden)]
 #[must_use]
 pub fn announced_order(posting: &crate::VerifiedPosting) -> Option<Order> {
-    let Notice::Announcement(Announcement::Order(signed)) = posting.notice() else { return None };
-    Order::from_bytes(&signed.0.body).ok()
+    posting.order().cloned()
 }
 
 /// The waits in force, in milliseconds.
@@ -343,6 +339,21 @@ pub enum Stage {
     Vetoed,
     /// It can no longer take effect: another order or a new roster came first, or it has expired.
     Overtaken,
+}
+
+impl Stage {
+    /// Returns the stage of an order of a chain, which cannot apply before its predecessor, nor without
+    /// it. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after(self, predecessor: Self) -> Self {
+        match (predecessor, self) {
+            (_, Self::Passed | Self::Vetoed) => self,
+            (Self::Vetoed | Self::Overtaken, _) | (Self::Waits(_), Self::Due) => predecessor,
+            (Self::Waits(first), Self::Waits(second)) => Self::Waits(first.max(second)),
+            _ => self,
+        }
+    }
 }
 
 /// The annex of the sections about cooling-off: the stages of postings, by their hashes.

@@ -1,12 +1,13 @@
 //! A posting, and the signatures that it gathers.
 
-use crate::notice::Notice;
+use crate::{cooling::Announcement, notice::Notice};
 use quorate_crypto::{
     PublicKey,
     hash::{Label, hash32},
 };
 use quorate_types::{
-    Cluster, CodecError, Fingerprint, Format, Hash, Millis, Part, Reader, Roster, Signed, Writer,
+    Action, Cluster, CodecError, Fingerprint, Format, Hash, Millis, Order, Part, Reader, Roster,
+    Signed, Writer,
     armor::Title,
     order::ORDER_CLOCK_SLACK,
     signed::{MAX_BODY, MAX_SIGNATURES},
@@ -172,6 +173,9 @@ pub struct VerifiedPosting {
     posting: Posting,
     hash: Hash,
     copy_hash: Hash,
+    /// Derived once, since a section can have thousands of announcements.
+    pub(crate) subject: Hash,
+    order: Option<Box<Order>>,
     signed: SignedPosting,
     signers: BTreeSet<PublicKey>,
     operators: Vec<PublicKey>,
@@ -212,9 +216,19 @@ impl VerifiedPosting {
             kept.add(*signature);
         }
         let signed = SignedPosting(kept);
+        let hash = signed.hash();
+        let (subject, order) = match &posting.notice {
+            Notice::Announcement(announced @ Announcement::Order(order)) => {
+                (announced.subject(fingerprint), Order::from_bytes(&order.0.body).ok())
+            }
+            Notice::Announcement(announced) => (announced.subject(fingerprint), None),
+            _ => (hash, None),
+        };
         Ok(Self {
             posting,
-            hash: signed.hash(),
+            hash,
+            subject,
+            order: order.map(Box::new),
             copy_hash: signed.copy_hash(),
             signed,
             signers: operators.iter().copied().chain(former).chain(parties).collect(),
@@ -258,6 +272,21 @@ impl VerifiedPosting {
     #[must_use]
     pub fn hash(&self) -> Hash {
         self.hash
+    }
+
+    /// Returns the order that it announces. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn order(&self) -> Option<&Order> {
+        self.order.as_deref()
+    }
+
+    /// Returns whether it announces a move, or the schedule of versions that follows one. A drain has
+    /// such an order for each version. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_move(&self) -> bool {
+        self.order().is_some_and(|o| matches!(o.action, Action::Reshare(_) | Action::RotateKey(_)))
     }
 
     /// Returns [`SignedPosting::copy_hash`].

@@ -19,6 +19,11 @@ pub const MAX_PER_SIGNER: usize = 256;
 #[doc(hidden)]
 pub const MAX_ORDERS_PER_SIGNER: usize = 1024;
 
+/// Below this number of announcements, the first one of a move counts against no signer's limit. The
+/// rest of the section stays free for other decisions. Not a stable interface.
+#[doc(hidden)]
+pub const MAX_MOVES: usize = 12 * 1024;
+
 /// A posting at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Held {
@@ -35,7 +40,9 @@ impl Held {
     /// Returns whether the posting is on the board at this time.
     #[must_use]
     pub fn is_live(&self, now: Millis) -> bool {
-        !self.is_over(now) && (self.confirmed.is_some() || !self.posting.sponsors().is_empty())
+        let is_sponsored =
+            || !self.posting.operators().is_empty() || !self.posting.sponsors().is_empty();
+        !self.is_over(now) && (self.confirmed.is_some() || is_sponsored())
     }
 
     /// Returns whether its time is over.
@@ -88,7 +95,9 @@ impl Sheet {
         if self.live(now).count() >= MAX_POSTINGS {
             return Err(format!("a node keeps at most {MAX_POSTINGS} postings of this kind"));
         }
-        let open = || self.live(now).filter(|held| held.confirmed.is_none());
+        // Whoever has announced a drain can still announce other decisions.
+        let counts = |held: &&Held| new.posting.is_move() || !held.posting.is_move();
+        let open = || self.live(now).filter(|held| held.confirmed.is_none()).filter(counts);
         let most = match new.posting.notice().section() {
             Section::Inbox | Section::Waiting => MAX_ORDERS_PER_SIGNER,
             _ => MAX_PER_SIGNER,
@@ -97,6 +106,11 @@ impl Sheet {
             |signer| open().filter(|held| held.posting.signers().contains(signer)).count() < most;
         if new.confirmed.is_some() || new.posting.sponsors().iter().any(has_room) {
             return Ok(());
+        }
+        if new.posting.is_move() && self.0.len() >= MAX_MOVES {
+            return Err(format!(
+                "at most {MAX_MOVES} moves can wait at once; submit the rest later"
+            ));
         }
         Err(format!("its signer has {most} open postings of this kind; wait until some expire"))
     }

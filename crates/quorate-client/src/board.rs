@@ -14,6 +14,7 @@ mod overtaken;
 mod owner;
 mod pending;
 mod plan;
+pub(crate) mod waiting;
 
 pub use hybrid::HybridRule;
 pub use inbox::{Inbox, PendingOrders};
@@ -33,10 +34,11 @@ pub use freezes::describe_target;
 
 #[doc(hidden)]
 pub use cooling::Rollback;
-pub use cooling::{CoolingOff, CoolingRule, Veto, Waiting};
+pub use cooling::{CoolingOff, CoolingRule, Veto};
 pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::cooling::Stage as CoolingStage;
 pub use quorate_board::freeze::Target as FreezeTarget;
+pub use waiting::Waiting;
 
 pub(crate) use mandates::giving_command;
 pub(crate) use mandates::highest as highest_mandate_revision;

@@ -35,6 +35,7 @@ pub use schedules::{ListedSchedule, ScheduleEnd, ScheduleScope};
 pub use submit::{CarriedOut, Moved};
 
 use crate::{
+    board::waiting::Announced,
     client::Client,
     disk::home::Home,
     error::Error,
@@ -77,6 +78,8 @@ pub struct Operator {
     is_unproven: AtomicBool,
     /// The value of [`Operator::rely_on`].
     basis: Mutex<Option<Current>>,
+    /// For the orders of a batch, what is known to cool off.
+    pub(crate) announced: Option<Arc<Announced>>,
 }
 
 impl Operator {
@@ -111,6 +114,7 @@ impl Operator {
             identity,
             parties,
             is_unproven: AtomicBool::new(false),
+            announced: None,
             basis: Mutex::default(),
         })
     }
@@ -139,6 +143,7 @@ impl Operator {
             identity,
             parties,
             is_unproven: AtomicBool::new(false),
+            announced: None,
             basis: Mutex::default(),
         })
     }
@@ -177,7 +182,13 @@ impl Operator {
             parties: Arc::clone(&self.parties),
             is_unproven: self.accepts_unproven().into(),
             basis: Mutex::default(),
+            announced: self.announced.clone(),
         }
+    }
+
+    /// Like [`Self::for_task`], for many orders. They share one reading of what cools off.
+    pub(crate) fn for_batch(&self) -> Self {
+        Self { announced: Some(Arc::default()), ..self.for_task() }
     }
 
     /// Returns the connections to the parties of the newest known roster.
@@ -354,6 +365,7 @@ impl Client {
             client: self.clone(),
             parties,
             is_unproven: false.into(),
+            announced: None,
             basis: Mutex::default(),
         })
     }

@@ -29,7 +29,7 @@ use std::{
 };
 use tokio::{
     task::{AbortHandle, JoinSet},
-    time::{Instant, sleep},
+    time::{Instant, timeout_at},
 };
 
 /// The most due orders that are carried out at once.
@@ -49,47 +49,104 @@ impl Attempts {
     }
 }
 
+/// The announced orders that are not known to be carried out, and the attempts at them.
+#[derive(Default)]
+struct Backlog {
+    /// The courses of the last reading, and the number of nodes that answered it.
+    courses: BTreeMap<Hash, Course>,
+    nodes: usize,
+    due: BTreeMap<Hash, Attempts>,
+    finished: BTreeSet<Hash>,
+    /// The [`place`]s of the attempts whose results the last reading may not show.
+    taken: BTreeSet<(Topic, Hash)>,
+    running: JoinSet<Option<Hash>>,
+}
+
 /// Looks for due orders, for as long as the coordinator runs.
 pub(crate) async fn run(executor: Arc<Executor>) {
     let catch_up = &*executor.catch_up;
-    let mut due: BTreeMap<Hash, Attempts> = BTreeMap::new();
-    let mut finished: BTreeSet<Hash> = BTreeSet::new();
-    let mut running = JoinSet::new();
-    let mut settled = Vec::new();
+    let (mut backlog, mut settled) = (Backlog::default(), Vec::new());
+    let mut read_at = Instant::now();
     loop {
-        sleep(timing::COOLING_INTERVAL).await;
-        while let Some(result) = running.try_join_next() {
-            finished.extend(result.unwrap_or(None));
+        let look_at = Instant::now() + timing::COOLING_INTERVAL;
+        // A large drain is read rarely, so further orders begin whenever half of the attempts are over.
+        while timeout_at(look_at, backlog.await_half()).await.is_ok() {
+            backlog.start_attempts(&executor);
         }
         vouch_for_postings(catch_up, &mut settled).await;
-        let Some(reading) = read(catch_up, Section::Waiting).await else { continue };
-        let (mut courses, nodes) = (courses(&reading, &[]), reading.by.len());
-        finished.retain(|hash| courses.contains_key(hash));
-        courses.retain(|hash, course| course.posting.is_some() && !finished.contains(hash));
-        due.retain(|hash, _| courses.contains_key(hash));
-        let now = Instant::now();
-        let under_way = due.iter().filter(|(_, attempts)| attempts.is_running());
-        let mut taken: BTreeSet<_> =
-            under_way.filter_map(|(hash, _)| place(&courses[hash])).collect();
-        for (hash, course) in courses.iter().filter(|(_, course)| course.has_waited(nodes)) {
-            if awaits_predecessor(course, &courses) {
-                continue;
+        if Instant::now() >= read_at {
+            read_at = backlog.read(catch_up).await;
+        }
+        backlog.start_attempts(&executor);
+    }
+}
+
+impl Backlog {
+    async fn await_half(&mut self) {
+        if self.running.is_empty() {
+            return std::future::pending().await;
+        }
+        for _ in 0..self.running.len().div_ceil(2) {
+            let result = self.running.join_next().await.and_then(Result::ok).flatten();
+            if let Some(hash) = result {
+                self.courses.remove(&hash);
+                self.finished.insert(hash);
             }
-            let (next, pause) = (now + turn(catch_up), timing::COOLING_RETRY);
-            let attempts =
-                due.entry(*hash).or_insert(Attempts { seen: now, next, pause, task: None });
+        }
+    }
+
+    /// Reads the announcements, and returns the time for the next reading.
+    async fn read(&mut self, catch_up: &CatchUp) -> Instant {
+        let under_way = self.due.iter().filter(|(_, attempts)| attempts.is_running());
+        self.taken = under_way.filter_map(|(hash, _)| place(self.courses.get(hash)?)).collect();
+        let Some(reading) = read(catch_up, Section::Waiting).await else {
+            self.courses.clear();
+            return Instant::now();
+        };
+        let (mut courses, nodes) = (courses(&reading, &[]), reading.by.len());
+        self.finished.retain(|hash| courses.contains_key(hash));
+        courses.retain(|hash, course| course.posting.is_some() && !self.finished.contains(hash));
+        let pause = timing::between_readings(reading.postings.len());
+        let (now, turn) = (Instant::now(), turn(catch_up, pause));
+        // While another coordinator works through a drain, this one leaves the rest to it.
+        let is_another_at_work = self.due.iter().any(|(hash, attempts)| {
+            attempts.task.is_none()
+                && self.courses.get(hash).is_some_and(|before| !is_applied(before, self.nodes))
+                && courses.get(hash).is_none_or(|course| is_applied(course, nodes))
+        });
+        self.due.retain(|hash, _| courses.contains_key(hash));
+        for (hash, course) in courses.iter().filter(|(_, course)| is_due(course, nodes)) {
+            let (next, pause) = (now + turn, timing::COOLING_RETRY);
+            let new = Attempts { seen: now, next, pause, task: None };
+            let attempts = self.due.entry(*hash).or_insert(new);
+            let is_early = is_another_at_work || awaits_predecessor(course, &courses);
+            if attempts.task.is_none() && is_early && !is_applied(course, nodes) {
+                attempts.next = next;
+            }
+        }
+        (self.courses, self.nodes) = (courses, nodes);
+        now + pause
+    }
+
+    fn start_attempts(&mut self, executor: &Arc<Executor>) {
+        let now = Instant::now();
+        for (hash, attempts) in &mut self.due {
+            if self.running.len() >= MAX_RUNNING {
+                return;
+            }
+            let Some(course) = self.courses.get(hash) else { continue };
             // A ceremony should find all members ready, but a liar must not hold it up.
             let others_wait = course.stages.values().any(|stage| matches!(stage, Stage::Waits(_)));
             if now < attempts.next
                 || attempts.is_running()
+                || !is_due(course, self.nodes)
                 || (others_wait && now < attempts.seen + timing::COOLING_RETRY)
-                || running.len() >= MAX_RUNNING
-                || place(course).is_some_and(|place| !taken.insert(place))
+                || awaits_predecessor(course, &self.courses)
+                || place(course).is_some_and(|place| !self.taken.insert(place))
             {
                 continue;
             }
-            let passed = course.stages.values().filter(|stage| **stage == Stage::Passed).count();
-            let step = match (2 * passed > nodes, &attempts.task) {
+            let step = match (is_applied(course, self.nodes), &attempts.task) {
                 (false, _) => Step::Submit,
                 (true, None) => Step::Look,
                 (true, Some(_)) => Step::Finish,
@@ -98,18 +155,30 @@ pub(crate) async fn run(executor: Arc<Executor>) {
             if step == Step::Finish {
                 attempts.pause = (2 * attempts.pause).min(timing::COOLING_LONGEST_RETRY);
             }
-            let (executor, course, hash) = (Arc::clone(&executor), course.clone(), *hash);
+            let (executor, course, hash) = (Arc::clone(executor), course.clone(), *hash);
             let task = async move { attempt(executor, course, step).await.then_some(hash) };
-            attempts.task = Some(running.spawn(task));
+            attempts.task = Some(self.running.spawn(task));
         }
     }
+}
+
+fn is_due(course: &Course, nodes: usize) -> bool {
+    course.has_waited(nodes) || is_applied(course, nodes)
+}
+
+/// Returns whether most of these many nodes have applied an order. For a move, all that still list it
+/// suffice: only those keep it that await a share from it.
+fn is_applied(course: &Course, nodes: usize) -> bool {
+    let passed = course.stages.values().filter(|stage| **stage == Stage::Passed).count();
+    let is_move = course.posting.as_ref().is_some_and(|posting| posting.is_move());
+    2 * passed > nodes || (is_move && passed == course.stages.len())
 }
 
 /// Returns whether an order follows the unfinished move of an earlier version. It would supersede
 /// that move, and leave the version behind. A new attempt at the whole key begins with no later one.
 fn awaits_predecessor(course: &Course, unfinished: &BTreeMap<Hash, Course>) -> bool {
     let link = |course: &Course| {
-        let order = announced_order(course.posting.as_deref()?)?;
+        let order = course.posting.as_deref()?.order()?;
         Some((Terms::from_action(&order.action)?.version, order.predecessor))
     };
     link(course).is_some_and(|(version, predecessor)| {
@@ -120,7 +189,7 @@ fn awaits_predecessor(course: &Course, unfinished: &BTreeMap<Hash, Course>) -> b
 /// Returns an order's subject and predecessor. Two orders with the same are rivals: sent together, each
 /// would reach other nodes first, and both would be lost in a fork.
 fn place(course: &Course) -> Option<(Topic, Hash)> {
-    let order = announced_order(course.posting.as_deref()?)?;
+    let order = course.posting.as_deref()?.order()?;
     Some((Topic::subject(&order.action)?, order.predecessor))
 }
 
@@ -157,11 +226,12 @@ async fn has_epoch(executor: &Executor, terms: Terms<'_>) -> bool {
 }
 
 /// Returns the time that the coordinators before this one get, so that one conducts at a time.
-fn turn(catch_up: &CatchUp) -> Duration {
+/// Each reads the announcements only after a `pause`.
+fn turn(catch_up: &CatchUp, pause: Duration) -> Duration {
     let cluster = catch_up.nodes.cluster();
     let before = cluster.roster().coordinators.iter();
     let before = before.take_while(|other| other.tls_key != catch_up.nodes.identity);
-    before.map(|_| timing::COOLING_TURN).sum()
+    before.map(|_| timing::COOLING_TURN + 2 * pause).sum()
 }
 
 /// An import needs its owner, and a roster an operator who checks it against today's keys.
@@ -231,7 +301,8 @@ pub(crate) async fn check_roster(catch_up: &CatchUp, roster: &Hash) -> Result<()
     if 2 * ruled <= rules.by.len() && !catch_up.board.is_vetoed(roster) {
         return Ok(());
     }
-    let waiting = read_now(catch_up, Section::Waiting, &Reading::default()).await;
+    let last = catch_up.board.reading(Section::Waiting).unwrap_or_default();
+    let waiting = read_now(catch_up, Section::Waiting, &last).await;
     if courses(&waiting, &[]).get(roster).is_some_and(|c| c.has_waited(waiting.by.len())) {
         return Ok(());
     }
@@ -268,7 +339,8 @@ async fn read(catch_up: &CatchUp, section: Section) -> Option<Reading> {
 }
 
 async fn read_now(catch_up: &CatchUp, section: Section, last: &Reading) -> Reading {
-    read_within(catch_up, section, last, timing::BOARD_DIGEST_TIMEOUT).await
+    let more = timing::between_readings(last.postings.len()) / 4;
+    read_within(catch_up, section, last, timing::BOARD_DIGEST_TIMEOUT + more).await
 }
 
 async fn read_within(

@@ -176,6 +176,9 @@ impl Executor {
         deadline: Deadline,
     ) {
         let lagging = delivery.lagging_nodes();
+        if lagging.is_empty() || self.is_early_move(order, delivery, deadline).await {
+            return;
+        }
         for node in &lagging {
             self.catch_up.bring_before(*node, order, deadline).await;
             // The second delivery decides, so the first refusal must not remain.
@@ -185,6 +188,24 @@ impl Executor {
         delivery.has_repaired = !retried.applied.is_empty();
         delivery.applied.extend(retried.applied);
         delivery.failed.extend(retried.failed);
+    }
+
+    /// Returns whether no node takes a move because it has to wait, or follows an order that none holds.
+    /// A catch-up would not help, and would compare all orders for each move of a drain.
+    async fn is_early_move(
+        &self,
+        order: &VerifiedOrder,
+        delivery: &Delivery,
+        deadline: Deadline,
+    ) -> bool {
+        if !delivery.applied.is_empty() || (order.reshare().is_none() && order.rotation().is_none())
+        {
+            return false;
+        }
+        let before = order.order().predecessor;
+        delivery.failed.values().filter(|fault| fault.kind.is_decision()).all(must_wait)
+            || (before != Hash::default()
+                && self.orders.page(&self.nodes.all(), &before, deadline).await.is_none())
     }
 
     async fn run_ceremony(

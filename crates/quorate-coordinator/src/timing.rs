@@ -261,6 +261,12 @@ pub(crate) const BOARD_RETRY: Duration = Duration::from_secs(30);
 /// The time between two looks at the orders in their cooling-off.
 pub(crate) const COOLING_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Returns the shortest time between two routine readings of so many announcements. A node judges each
+/// for every listing, which should take a small part of its time also during a large drain.
+pub(crate) fn between_readings(announcements: usize) -> Duration {
+    Duration::from_millis(3).saturating_mul(announcements.try_into().unwrap_or(u32::MAX))
+}
+
 /// The time that each coordinator gets to submit a due order before the next one does.
 pub(crate) const COOLING_TURN: Duration = Duration::from_secs(10);
 

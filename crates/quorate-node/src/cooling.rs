@@ -7,7 +7,7 @@ use crate::{
     clock::Now,
     local::{
         Local,
-        counts::{Counts, MAX_CHANGES, Mark},
+        counts::{Counts, MAX_CHANGES, Mark, Vetoes},
     },
     records::Read,
     sync,
@@ -21,9 +21,9 @@ use quorate_board::{
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{Format, Hash, KeyName, Roster};
+use quorate_types::{Format, Hash, KeyName, Millis, Roster};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{Arc, Weak},
 };
 use tokio_util::sync::CancellationToken;
@@ -31,6 +31,9 @@ use tokio_util::sync::CancellationToken;
 /// The sections whose postings can wait. The first has the rules and the vetoes.
 pub(crate) const SECTIONS: [Section; 4] =
     [Section::Cooling, Section::Waiting, Section::Mandates, Section::Approvers];
+
+/// The position of the announcements in [`SECTIONS`].
+const WAITING: usize = 1;
 
 /// Returns whether a confirmed posting has waited without a veto, or needed no wait. Once a stored
 /// posting is due, it stays so. `key` is the only key that it concerns.
@@ -70,8 +73,9 @@ pub(crate) fn unless_vetoed(local: &Local, subject: &Hash, wait: u64) -> Result<
     Ok(if is_vetoed(local, subject)? { u64::MAX } else { wait })
 }
 
-fn is_vetoed(local: &Local, subject: &Hash) -> Result<bool, Fault> {
-    Ok(!is_off(local)? && settled(local, |counts, _| counts.vetoed.contains(subject))?)
+/// Returns whether the node remembers that a veto has ended a subject.
+pub(crate) fn is_vetoed(local: &Local, subject: &Hash) -> Result<bool, Fault> {
+    Ok(!is_off(local)? && settled(local, |counts, _| counts.is_vetoed(subject))?)
 }
 
 /// Refuses something that has to wait, unless its announcement has done so here.
@@ -89,10 +93,10 @@ pub(crate) fn check_order(
     if wait == 0 {
         return Ok(());
     }
-    let (sheet, cluster) = (local.sheet(Section::Waiting)?, local.cluster());
+    let cluster = local.cluster();
     let own = |held: &Held| short.filter(|_| unanimous(&held.posting, &cluster).is_some());
     let stages: Vec<Stage> = settled(local, |counts, now| {
-        let announced = sheet.live(now.wall).filter(|h| cooling::subject(&h.posting) == *subject);
+        let announced = announcements(counts, subject, now);
         announced.filter_map(|held| stage(counts, held, own(held).unwrap_or(wait), now)).collect()
     })?;
     if stages.contains(&Stage::Due) {
@@ -113,6 +117,20 @@ pub(crate) fn check_order(
     // The pause tells this refusal from other preconditions; earlier callers look for the words.
     let retry_after = Some(std::time::Duration::from_millis(wait));
     Err(Fault { retry_after, ..Fault::new(FaultKind::FailedPrecondition, text) })
+}
+
+/// Returns whether a subject has an announcement on the board.
+pub(crate) fn is_announced(local: &Local, subject: &Hash) -> Result<bool, Fault> {
+    settled(local, |counts, now| announcements(counts, subject, now).next().is_some())
+}
+
+fn announcements<'a>(
+    counts: &'a Counts,
+    subject: &Hash,
+    now: Now,
+) -> impl Iterator<Item = &'a Held> + use<'a> {
+    let held = counts.announcements(*subject).filter_map(|hash| counts.sheets[WAITING].0.get(hash));
+    held.filter(move |held| held.is_live(now.wall))
 }
 
 /// Returns how far a posting has come that has to wait so long; `None` if it has no mark.
@@ -217,24 +235,38 @@ fn update(local: &Local, counts: &mut Counts, sheets: &[Arc<Sheet>], now: Now) -
         Arc::new(Waits::new(&sheets[0], |hash| counts.marks.get(hash) == Some(&Mark::Passed)))
     };
     counts.waits = derive(counts);
-    let mut vetoes: BTreeMap<Option<Hash>, Vec<PublicKey>> = BTreeMap::new();
+    let mut vetoes = Vetoes::new();
     for (_, veto) in latest_vetoes(&sheets[0]).into_values().filter(|(_, v)| now.wall <= v.until) {
         vetoes.entry(veto.order).or_default().push(veto.by);
     }
     // The owner's rule gives nothing where it replaces none, so it passes without a wait.
     let first = owner::in_force(&sheets[0], |hash| counts.marks.get(hash) == Some(&Mark::Passed));
     let first = first.map(|(held, _)| held.posting.hash());
-    let mut gone: BTreeSet<Hash> = counts.marks.keys().copied().collect();
+    let added = only_added(counts, sheets, &vetoes, now);
+    let is_whole = added.is_none();
+    let mut gone = BTreeSet::from_iter(counts.marks.keys().copied().take_while(|_| is_whole));
+    let mut announced = added.unwrap_or_else(|| sheets[WAITING].0.values().collect());
+    announced.retain(|held| is_counted(held, now));
+    let others = sheets.iter().enumerate().filter(|(at, _)| *at != WAITING);
+    let others = others.flat_map(|(_, sheet)| sheet.0.values()).filter(|h| is_counted(h, now));
     let mut changes = Vec::new();
-    for (hash, held) in sheets.iter().flat_map(|sheet| &sheet.0).filter(|(_, h)| is_counted(h, now))
-    {
-        gone.remove(hash);
-        let mark = next_mark(local, counts, held, &vetoes, first == Some(*hash), now);
-        if counts.marks.get(hash) != Some(&mark) {
-            changes.push((*hash, Some(mark)));
+    for held in others.chain(announced.iter().copied()) {
+        let hash = held.posting.hash();
+        gone.remove(&hash);
+        let mark = next_mark(local, counts, held, &vetoes, first == Some(hash), now);
+        if counts.marks.get(&hash) != Some(&mark) {
+            changes.push((hash, Some(mark)));
         }
     }
     changes.extend(gone.into_iter().map(|hash| (hash, None)));
+    if is_whole {
+        counts.announced.clear();
+    }
+    let pairs = announced.iter().map(|h| (cooling::subject(&h.posting), h.posting.hash()));
+    counts.announced.extend(pairs);
+    let until = if is_whole { Millis(u64::MAX) } else { *counts.basis.1.end() };
+    let until = announced.iter().filter_map(|held| held.ends()).fold(until, Ord::min);
+    counts.basis = (vetoes, now.wall..=until);
     for changes in changes.chunks(MAX_CHANGES) {
         counts.commit(&*local.store, changes, now.steady)?;
     }
@@ -243,6 +275,29 @@ fn update(local: &Local, counts: &mut Counts, sheets: &[Arc<Sheet>], now: Now) -
     }
     counts.waits = derive(counts);
     Ok(())
+}
+
+/// Returns the new announcements, if nothing else has happened that could change the mark of one.
+fn only_added<'a>(
+    counts: &Counts,
+    sheets: &'a [Arc<Sheet>],
+    vetoes: &Vetoes,
+    now: Now,
+) -> Option<Vec<&'a Held>> {
+    let is_same = |at: usize| counts.sheets.get(at).is_some_and(|s| Arc::ptr_eq(s, &sheets[at]));
+    if !(0..sheets.len()).all(|at| at == WAITING || is_same(at))
+        || counts.basis.0 != *vetoes
+        || !counts.basis.1.contains(&now.wall)
+    {
+        return None;
+    }
+    if is_same(WAITING) {
+        return Some(Vec::new());
+    }
+    let mut before = counts.sheets[WAITING].0.keys().peekable();
+    let added = sheets[WAITING].0.iter().filter(|(hash, _)| before.next_if_eq(hash).is_none());
+    let added = added.map(|(_, held)| held).collect();
+    before.next().is_none().then_some(added)
 }
 
 fn is_counted(held: &Held, now: Now) -> bool {
@@ -258,7 +313,7 @@ fn next_mark(
     local: &Local,
     counts: &Counts,
     held: &Held,
-    vetoes: &BTreeMap<Option<Hash>, Vec<PublicKey>>,
+    vetoes: &Vetoes,
     needs_no_wait: bool,
     now: Now,
 ) -> Mark {
@@ -273,7 +328,7 @@ fn next_mark(
         }
     });
     let Mark::Counting { since, .. } = mark else { return mark };
-    if counts.vetoed.contains(&subject) {
+    if counts.is_vetoed(&subject) {
         return Mark::Vetoed;
     }
     if mark == Mark::FOLLOWS_PEERS {

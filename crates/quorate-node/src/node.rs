@@ -350,6 +350,7 @@ fn spawn_tasks(core: &Arc<Core>, health: &ServiceHealth, stop: &CancellationToke
     tokio::spawn(health::run(Arc::downgrade(core), health.clone(), stop.clone()));
     tokio::spawn(destroy::run(Arc::downgrade(&core.deletion), stop.clone()));
     tokio::spawn(crate::cooling::run(Arc::downgrade(&core.local), stop.clone()));
+    tokio::spawn(crate::postings::sweep::run(Arc::downgrade(core), stop.clone()));
     tokio::spawn(leftover::run(Arc::downgrade(core), stop.clone()));
     tokio::spawn(ecdsa::sweep(Arc::downgrade(&core.keys), stop.clone()));
     tokio::spawn(outlook::run(Arc::downgrade(&core.keys), stop.clone()));

@@ -6,6 +6,7 @@ pub(crate) mod cooling;
 mod ended;
 mod mandates;
 mod sections;
+pub(crate) mod sweep;
 mod take;
 mod unfinished;
 mod vetoes;
@@ -100,7 +101,7 @@ fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Repl
         roster: core.local.cluster().roster_hash(),
         now,
         entries: held.iter().map(|held| held.entry()).collect(),
-        annex: sections::annex(core, query.section, &held, reader)?,
+        annex: sections::annex(core, query, &held, reader)?,
     };
     Ok(Reply::Listing(core.local.attest(&query.to_bytes(), listing)))
 }

@@ -168,6 +168,9 @@ pub(crate) const OWN_FREEZE_POLL: Duration = Duration::from_millis(200);
 /// The time between two looks at the postings that wait for their cooling-off.
 pub(crate) const COOLING_TICK: Duration = Duration::from_secs(1);
 
+/// The time between two searches for finished announcements, while there are many.
+pub(crate) const SWEEP_ANNOUNCEMENTS: Duration = Duration::from_secs(30);
+
 /// The most counted time of a cooling-off that a restart loses.
 pub(crate) const COOLING_SAVE: Duration = Duration::from_secs(30);
 

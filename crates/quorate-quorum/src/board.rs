@@ -1,7 +1,7 @@
 //! Carries the calls about the board to nodes, and reads a section from all of them.
 
 use crate::Pool;
-use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, future::join_all, stream::FuturesUnordered};
 use quorate_board::{
     Held, Sheet, VerifiedPosting,
     call::{Call, Entry, Listing, MAX_FETCHED, Query, Reply},
@@ -15,6 +15,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+
+/// The most concurrent calls for the postings of one node.
+const FETCHES_AT_ONCE: usize = 8;
 
 /// Makes a call at a node, or through a coordinator. Returns the reply's bytes.
 ///
@@ -174,10 +177,17 @@ impl Reading {
         for (node, entries) in &listed {
             let lacking = entries.iter().filter(|entry| !reading.copies.contains(&entry.copy));
             let lacking: Vec<Hash> = lacking.map(|entry| entry.hash).collect();
-            for hashes in lacking.chunks(MAX_FETCHED) {
-                let reply = ask(*node, Call::Fetch(query.clone(), hashes.to_vec())).await;
-                // A node that lists what it cannot show costs one call.
-                if !reading.take(cluster, query, hashes, reply) {
+            let mut chunks = lacking.chunks(MAX_FETCHED);
+            // A node that lists what it cannot show costs one call, or later one round of calls.
+            for at_once in std::iter::once(1).chain(std::iter::repeat(FETCHES_AT_ONCE)) {
+                let round = Vec::from_iter(chunks.by_ref().take(at_once));
+                let fetch =
+                    |hashes: &&[Hash]| ask(*node, Call::Fetch(query.clone(), hashes.to_vec()));
+                let replies = join_all(Vec::from_iter(round.iter().map(fetch))).await;
+                let taken = round.iter().zip(replies);
+                let taken =
+                    taken.map(|(hashes, reply)| reading.take(cluster, query, hashes, reply));
+                if taken.filter(|has_taken| *has_taken).count() < at_once {
                     break;
                 }
             }

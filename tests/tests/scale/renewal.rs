@@ -29,7 +29,7 @@ fn renews_a_node_with_many_keys() {
 }
 
 /// Returns the seconds that pass, and those that all programs compute, which other load changes less.
-fn cost(cluster: &Cluster, what: &str, work: impl FnOnce()) -> [f64; 2] {
+pub(super) fn cost(cluster: &Cluster, what: &str, work: impl FnOnce()) -> [f64; 2] {
     let (begun, before) = (Instant::now(), processor_seconds(cluster));
     work();
     let (time, after) = (begun.elapsed().as_secs_f64(), processor_seconds(cluster));

@@ -21,6 +21,11 @@ use std::{collections::BTreeMap, path::Path, time::UNIX_EPOCH};
 /// Places the keys `k0000000` and following, 3 of 5 or 2 of 3, in the cluster below `root`. Fills the
 /// stores of the first `nodes` nodes.
 pub(crate) fn seed(root: &Path, keys: u64, nodes: usize) {
+    seed_on(root, keys, nodes, u16::MAX);
+}
+
+/// Does [`seed`], and places the keys only on the nodes up to `last`.
+pub(super) fn seed_on(root: &Path, keys: u64, nodes: usize, last: u16) {
     let home = Home::open(root.join("operator-1")).unwrap();
     let cluster = home.cluster();
     let mut identities = BTreeMap::new();
@@ -43,8 +48,10 @@ pub(crate) fn seed(root: &Path, keys: u64, nodes: usize) {
         }
     }
     let client = Home::open(root.join("client")).unwrap().identity(None).unwrap();
-    let dealer = Dealer { cluster, operator: home.identity(None).unwrap(), client, identities };
-    let mut placement = Placement::new(cluster.roster(), |_| Some(0));
+    let operator = |number| Home::open(root.join(format!("operator-{number}"))).unwrap();
+    let operators = (1..=cluster.roster().quorum).map(|n| operator(n).identity(None).unwrap());
+    let dealer = Dealer { cluster, operators: operators.collect(), client, identities };
+    let mut placement = Placement::new(cluster.roster(), |node| (node.get() <= last).then_some(0));
     let (t, n) = if cluster.roster().nodes.len() < 5 { (2, 3) } else { (3, 5) };
     for first in (0..keys).step_by(350) {
         let make = |number| {
@@ -63,7 +70,7 @@ pub(crate) fn seed(root: &Path, keys: u64, nodes: usize) {
 /// Holds the private keys of all parties.
 struct Dealer<'a> {
     cluster: &'a Cluster,
-    operator: IdentityKey,
+    operators: Vec<IdentityKey>,
     client: IdentityKey,
     identities: BTreeMap<NodeIndex, IdentityKey>,
 }
@@ -133,7 +140,9 @@ impl Dealer<'_> {
             action: Action::CreateKey(create),
         };
         let mut signed = Signed::unsigned(order.to_bytes());
-        signed.sign(&self.operator, Label::SIG_ORDER, &order.fingerprint);
+        self.operators
+            .iter()
+            .for_each(|key| signed.sign(key, Label::SIG_ORDER, &order.fingerprint));
         SignedOrder(signed)
     }
 }

@@ -96,7 +96,9 @@ impl Revision {
     /// overtake them, so they may yet give what it was to take away.
     async fn warn_of_waiting(&self, operator: &Operator) {
         let reading = timeout(NAME_LOOKUP_TIMEOUT, Box::pin(operator.cooling_off()));
-        let Ok(Ok(state)) = reading.await else { return };
+        let Ok(Ok(state)) = reading.await else {
+            return eprintln!("warning: it is unknown what waits; see quorate order waiting");
+        };
         let subject = |action: &Action| action.revises().map(|(subject, _)| subject);
         for waiting in state.orders.iter().filter(|waiting| waiting.is_open()) {
             let order = waiting.posting.as_deref().and_then(announced_order);

@@ -9,7 +9,7 @@ mod veto;
 
 pub use self::rollback::Rollback;
 
-use super::Board;
+use super::{Board, Waiting};
 use crate::{
     error::{Error, Missing, NodeRef},
     operator::Operator,
@@ -19,7 +19,7 @@ use futures_util::future::try_join_all;
 use quorate_board::{
     Notice, Section, VerifiedPosting,
     call::Call,
-    cooling::{Rule, Stage, Waits, announced_order, latest_vetoes},
+    cooling::{Rule, Stage, Waits, latest_vetoes},
     mandate::InForce,
 };
 use quorate_crypto::PublicKey;
@@ -29,8 +29,8 @@ use quorate_quorum::{
     cooling::{all_courses, courses, short_waits, waits},
 };
 use quorate_rpc::{Deadline, Fault};
-use quorate_types::{Cluster, Format, Hash, KeyName, Millis, NodeIndex, Order, text::one_line};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use quorate_types::{Cluster, Format, Hash, KeyName, Millis, NodeIndex, text::one_line};
+use std::{collections::BTreeMap, time::Duration};
 
 /// What the nodes have signed about cooling-off.
 #[derive(Clone, Debug, Default)]
@@ -64,42 +64,6 @@ pub struct CoolingRule {
     pub wait: Duration,
     /// The nodes that enforce it.
     pub nodes: Vec<NodeIndex>,
-}
-
-/// An order, roster or rule that has to wait.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Waiting {
-    /// Its hash, by which a veto names it.
-    pub order: Hash,
-    /// What it does, in a few words.
-    pub title: String,
-    /// Its stage at the node where it is nearest to taking effect.
-    pub stage: Stage,
-    /// Its stage at each node that has it.
-    pub stages: BTreeMap<NodeIndex, Stage>,
-    /// The time at which it becomes due at the first node, by this computer's clock.
-    pub due_at: Option<Millis>,
-    /// Whether an operator must submit it when it is due. Coordinators submit all others.
-    pub needs_operator: bool,
-    /// Its posting; `None` if nobody has supplied it. Not a stable interface.
-    #[doc(hidden)]
-    pub posting: Option<Arc<VerifiedPosting>>,
-}
-
-impl Waiting {
-    /// Returns the order that waits, if it is one. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn announced(&self) -> Option<Order> {
-        announced_order(self.posting.as_deref()?)
-    }
-
-    /// Returns whether it can still take effect at some node.
-    #[must_use]
-    pub fn is_open(&self) -> bool {
-        matches!(self.stage, Stage::Waits(_) | Stage::Due)
-    }
 }
 
 /// An operator's veto.

@@ -53,7 +53,8 @@ impl Ordering<'_> {
     ) -> Result<Outcome, OrderingError> {
         let lanes: VecDeque<_> =
             lanes(orders)?.into_iter().map(|lane| (lane.0.clone(), lane)).collect();
-        let step = |(key, orders): (String, Vec<SignedOrder>)| self.spawn_lane(key, orders);
+        let operator = self.operator.for_batch();
+        let step = |(key, orders)| self.spawn_lane(&operator, key, orders);
         let progress = |progress| (self.batch_progress)(progress);
         let batch = run_batch(lanes, at_once, |lane: &Lane| lane.done > 0, step, progress).await;
         let mut state = match batch.failed.len() {
@@ -78,12 +79,13 @@ impl Ordering<'_> {
     /// Submits orders in sequence, until one fails.
     pub(super) async fn spawn_lane(
         &self,
+        operator: &Operator,
         key: String,
         orders: Vec<SignedOrder>,
     ) -> Result<Lane, (Option<Hash>, OrderingError)> {
         // A task for each lane spreads the verification over the cores.
         let (sender, notices) = mpsc::channel();
-        let lane = tokio::spawn(run_lane(self.operator.for_task(), key, orders, sender)).await;
+        let lane = tokio::spawn(run_lane(operator.for_task(), key, orders, sender)).await;
         notices.try_iter().for_each(|notice| self.admin.notice(notice));
         lane.map_err(|panic| (None, Error::Ceremony(panic.to_string()).into()))?
     }

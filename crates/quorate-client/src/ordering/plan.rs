@@ -131,7 +131,8 @@ impl Ordering<'_> {
         let at_once =
             if papers.each_order().any(|o| o.action.client().is_some()) { 1 } else { KEYS_AT_ONCE };
         let deliver = |at: usize| async move {
-            let lane = self.spawn_lane(String::new(), vec![orders[at].clone()]).await;
+            let lane =
+                self.spawn_lane(self.operator, String::new(), vec![orders[at].clone()]).await;
             lane.map(|lane| (at, lane.state)).map_err(|(_, error)| (at, State::Incomplete(error)))
         };
         let ready = ready.into_iter().map(|at| (String::new(), at)).collect();

@@ -86,7 +86,7 @@ impl Backups {
         self.shelf.inspect(self.nodes.cluster()).await?;
         self.copy_foundation(view).await?;
         self.copy_orders().await?;
-        self.copy_postings().await?;
+        self.copy_postings(true).await?;
         self.copy_acknowledgements().await
     }
 

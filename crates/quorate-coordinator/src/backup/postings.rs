@@ -20,8 +20,8 @@ pub(super) type Readings = (Hash, [Reading; SECTIONS.len()], Reading);
 
 impl Backups {
     /// Copies the confirmed lasting postings that the folder lacks, or has only as waiting. Also
-    /// copies what acts without a confirmation.
-    pub(super) async fn copy_postings(&self) -> Result<(), Fault> {
+    /// copies what acts without a confirmation. Announcements are read anew only `with_announced`.
+    pub(super) async fn copy_postings(&self, with_announced: bool) -> Result<(), Fault> {
         let mut last = self.postings.lock().await;
         let cluster = self.nodes.cluster();
         if last.0 != cluster.roster_hash() {
@@ -33,7 +33,9 @@ impl Backups {
             // A silent node costs one timeout.
             nodes.retain(|node| reading.by.contains_key(node));
         }
-        last.2 = self.read_section(&cluster, Section::Waiting, &last.2, &nodes).await;
+        if with_announced {
+            last.2 = self.read_section(&cluster, Section::Waiting, &last.2, &nodes).await;
+        }
         // The rules were read last, and their annex names every posting that has not passed.
         let [.., rules] = &last.1;
         let stages: BTreeMap<NodeIndex, Stages> = (rules.by.iter())
@@ -85,7 +87,8 @@ impl Backups {
 
 /// Returns the announced orders whose withdrawals act already. Nodes list none before its wait is over.
 fn waiting_withdrawals(cluster: &Cluster, waiting: &Reading) -> Vec<Entry> {
-    let orders = waiting.postings.values().filter_map(|posting| match posting.notice() {
+    let others = waiting.postings.values().filter(|posting| !posting.is_move());
+    let orders = others.filter_map(|posting| match posting.notice() {
         Notice::Announcement(Announcement::Order(signed)) => {
             VerifiedOrder::verify(cluster, signed).ok()
         }

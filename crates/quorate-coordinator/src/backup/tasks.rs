@@ -75,20 +75,26 @@ async fn run_passes(backups: Arc<Backups>) {
 
 /// Copies new orders, postings and papers. The task that spreads papers wakes this one regularly.
 async fn follow_orders(backups: Arc<Backups>) {
+    let mut announced_at = tokio::time::Instant::now();
     loop {
         backups.state_changed.notified().await;
         let view = backups.papers.last().filter(|view| view.has_generations());
         // Before the folder is read, every order would look new. The first pass copies them.
         let Some(view) = view.filter(|_| backups.shelf.is_read()) else { continue };
+        let with_announced = tokio::time::Instant::now() >= announced_at;
         let copy = async {
             backups.copy_foundation(&view).await?;
             backups.copy_orders().await?;
-            backups.copy_postings().await?;
+            backups.copy_postings(with_announced).await?;
             backups.copy_acknowledgements().await
         };
         if let Err(fault) = copy.await {
             // The next pass meets the same fault, and reports it.
             tracing::debug!(%fault, "new orders have not reached the backup folder");
+        }
+        if with_announced {
+            let announcements = backups.postings.lock().await.2.postings.len();
+            announced_at = tokio::time::Instant::now() + timing::between_readings(announcements);
         }
         sleep(timing::BACKUP_ORDERS_PAUSE).await;
     }

@@ -8,12 +8,15 @@ use futures_util::future::join_all;
 use quorate_board::{
     Section, VerifiedPosting,
     call::{Call, Query, Reply},
-    cooling::can_give,
+    cooling::{Stage, can_give},
     lasting::SECTIONS,
     vetoed::Vetoed,
 };
 use quorate_host::sync::lock;
-use quorate_quorum::board::{Reading, listing, parse};
+use quorate_quorum::{
+    board::{Reading, listing, parse},
+    cooling::stages,
+};
 use quorate_rpc::{Deadline, Fault};
 use quorate_types::{Attested, Cluster, Format, Hash, NodeIndex};
 use std::{
@@ -24,6 +27,9 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
+
+/// The most announced moves that a returning node gets before it serves. The others follow.
+const MOVES_BEFORE_SERVING: usize = 128;
 
 /// The last readings of the board, and the means to make the nodes' boards equal.
 #[derive(Debug)]
@@ -59,6 +65,20 @@ pub(crate) async fn run(catch_up: Arc<CatchUp>, readers: Arc<crate::readers::Rea
         // The author is still calling the other nodes.
         sleep(timing::BOARD_LINGER).await;
     }
+}
+
+/// Returns the postings that every node should have, with the moves last. A move that waits nowhere
+/// any more is left out, or nodes would get back what they have swept away.
+fn worth_spreading(section: Section, reading: &Reading) -> Vec<&VerifiedPosting> {
+    let stated = stages(reading).take_while(|_| section == Section::Waiting);
+    let open = stated.flat_map(|(_, stages)| stages.0);
+    let open = open.filter(|(_, stage)| matches!(stage, Stage::Waits(_) | Stage::Due));
+    let open: BTreeSet<Hash> = open.map(|(hash, _)| hash).collect();
+    let mut postings = Vec::from_iter(reading.postings.values().map(|posting| &**posting));
+    postings.retain(|posting| !posting.is_move() || open.contains(&posting.hash()));
+    // A posting can refer to an earlier one.
+    postings.sort_by_key(|posting| (posting.is_move(), posting.posting().issued_at));
+    postings
 }
 
 impl Spreader {
@@ -117,12 +137,19 @@ impl Spreader {
         let is_upgraded = vetoed.len() == answered.len();
         // Vetoes go before what they have ended.
         self.spread_vetoes(vetoed, to, deadline).await;
-        for section in Section::ALL {
+        // Announcements come last, since those of a drain can use up the time.
+        let others = Section::ALL.into_iter().filter(|section| *section != Section::Waiting);
+        for section in others.chain([Section::Waiting]) {
             if let Some(reading) =
                 self.read(&cluster, section, digests(section as usize), to, deadline).await
             {
-                let bring = |node: &NodeIndex| self.bring(&cluster, &reading, *node, deadline);
-                join_all(to.iter().map(bring)).await;
+                let mut postings = worth_spreading(section, &reading);
+                if to.len() == 1 {
+                    let moves = postings.partition_point(|posting| !posting.is_move());
+                    postings.truncate(moves + MOVES_BEFORE_SERVING);
+                }
+                let bring = |node| self.bring(&cluster, &reading, &postings, node, deadline);
+                join_all(to.iter().copied().map(bring)).await;
             }
         }
         if is_upgraded && 2 * answered.len() > cluster.roster().nodes.len() {
@@ -159,6 +186,14 @@ impl Spreader {
             {
                 return None;
             }
+            Some(last)
+                if section == Section::Waiting
+                    && to.len() > 1
+                    && last.at.elapsed()
+                        < timing::between_readings(last.reading.postings.len()) =>
+            {
+                return None;
+            }
             Some(last) => Arc::clone(&last.reading),
             None => Arc::default(),
         };
@@ -173,17 +208,25 @@ impl Spreader {
         };
         let reading = Arc::new(Reading::read(cluster, &query, &known, ask).await);
         // A spreading to one node leaves the others to the next round.
-        let digests = if to.len() > 1 || are_equal { digests } else { BTreeMap::new() };
+        // So does a reading of announcements that has run out of time, since due orders follow from it.
+        let is_cut_short = section == Section::Waiting
+            && reading.unheard().iter().any(|node| digests.contains_key(node));
+        let digests =
+            if (to.len() > 1 || are_equal) && !is_cut_short { digests } else { BTreeMap::new() };
         let last = Last { roster, digests, at: Instant::now(), reading: Arc::clone(&reading) };
         lock(&self.last).insert(section, last);
         Some(reading)
     }
 
-    async fn bring(&self, cluster: &Cluster, reading: &Reading, node: NodeIndex, until: Deadline) {
+    async fn bring(
+        &self,
+        cluster: &Cluster,
+        reading: &Reading,
+        postings: &[&VerifiedPosting],
+        node: NodeIndex,
+        until: Deadline,
+    ) {
         let Some(own) = reading.by.get(&node) else { return };
-        let mut postings: Vec<&Arc<VerifiedPosting>> = reading.postings.values().collect();
-        // A posting can refer to an earlier one.
-        postings.sort_by_key(|posting| posting.posting().issued_at);
         let mut giving = Vec::new();
         for posting in postings {
             let entry = own.body.entry(&posting.hash());

@@ -1,21 +1,17 @@
 //! The grants and groups that wait for their cooling-off.
 
 use crate::{cooling, local::Local};
-use quorate_board::{Notice, Sheet, cooling::Announcement};
-use quorate_types::{Action, Format, GroupName, Hash, Order, SetAccess, SetGroup};
+use quorate_board::Sheet;
+use quorate_types::{Action, GroupName, Hash, Order, SetAccess, SetGroup};
 
 /// The announced orders about values, each with the hash of its announcement.
 pub(crate) struct Announced(Vec<(Hash, Order)>);
 
 impl Announced {
     pub(crate) fn new(sheet: &Sheet) -> Self {
-        let orders = sheet.0.iter().filter_map(|(hash, held)| match held.posting.notice() {
-            Notice::Announcement(Announcement::Order(signed)) => {
-                Some((*hash, Order::from_bytes(&signed.0.body).ok()?))
-            }
-            _ => None,
-        });
-        Self(orders.filter(|(_, order)| order.action.revises().is_some()).collect())
+        let orders = sheet.0.iter().filter_map(|(hash, held)| Some((*hash, held.posting.order()?)));
+        let revising = orders.filter(|(_, order)| order.action.revises().is_some());
+        Self(revising.map(|(hash, order)| (hash, order.clone())).collect())
     }
 
     /// Returns the grants that keys may be about to get, also vetoed ones: a veto may have missed

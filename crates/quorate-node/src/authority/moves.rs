@@ -11,7 +11,7 @@ use crate::{
     local::{Local, counts::Mark},
     records::{self, Read, RecordError},
 };
-use quorate_board::{Section, cooling::announced_order};
+use quorate_board::Section;
 use quorate_ceremony::{Request, VersionState};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::Store;
@@ -113,10 +113,10 @@ pub(super) fn is_about_to_move(local: &Local, name: &KeyName) -> Result<bool, Fa
     let head = records::head(store, &ChainId::Key(name.clone())).map_err(failed)?;
     for held in local.sheet(Section::Waiting)?.live(local.now().wall) {
         let hash = held.posting.hash();
-        if let Some(order) = announced_order(&held.posting)
+        if let Some(order) = held.posting.order()
             && matches!(order.action, Action::Reshare(_))
             && Some(order.predecessor) == head
-            && !is_overtaken(local, &order).map_err(failed)?
+            && !is_overtaken(local, order).map_err(failed)?
             && cooling::settled(local, |counts, _| counts.marks.get(&hash) != Some(&Mark::Vetoed))?
         {
             return Ok(true);

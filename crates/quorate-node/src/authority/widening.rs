@@ -148,7 +148,8 @@ pub(crate) fn wait(local: &Local, order: &Order) -> Result<u64, Fault> {
     wait_under(local, &*cooling::waits(local)?, order)
 }
 
-fn wait_under(local: &Local, waits: &Waits, order: &Order) -> Result<u64, Fault> {
+/// Does [`wait`] under these waits.
+pub(crate) fn wait_under(local: &Local, waits: &Waits, order: &Order) -> Result<u64, Fault> {
     let wait = match &order.action {
         _ if waits.longest() == 0 => 0,
         Action::SetGroup(group) => groups::wait(local, waits, order, group)?,

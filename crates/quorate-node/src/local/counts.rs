@@ -3,10 +3,12 @@
 
 use crate::records::{Read, RecordError, Scan, tag, tagged};
 use quorate_board::{Sheet, cooling::Waits, vetoed::MAX_VETOED};
+use quorate_crypto::PublicKey;
 use quorate_store::{Batch, Store, Tree};
-use quorate_types::Hash;
+use quorate_types::{Hash, Millis};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     sync::Arc,
     time::Duration,
 };
@@ -31,15 +33,26 @@ impl Mark {
 /// The most marks or vetoed hashes in one commit.
 pub(crate) const MAX_CHANGES: usize = 256;
 
+/// The authors of the vetoes in force, by subject; `None` stands for everything.
+pub(crate) type Vetoes = BTreeMap<Option<Hash>, Vec<PublicKey>>;
+
 /// The marks of postings, and the clock by which they are counted.
 pub(crate) struct Counts {
     pub(crate) marks: BTreeMap<Hash, Mark>,
     /// What vetoes have ended. A mark leaves with its posting, and these stay.
     pub(crate) vetoed: BTreeSet<Hash>,
+    /// The vetoed moves for which that had no room, each with its order's expiry.
+    vetoed_moves: BTreeMap<Hash, Millis>,
     /// The waits that follow from the marks.
     pub(crate) waits: Arc<Waits>,
     /// The sheets from which the marks were made.
     pub(crate) sheets: Vec<Arc<Sheet>>,
+    /// The vetoes under which all announcements were marked, and the times at which none has expired
+    /// since.
+    pub(crate) basis: (Vetoes, RangeInclusive<Millis>),
+    /// The subject and the hash of each announcement that has a mark.
+    pub(crate) announced: BTreeSet<(Hash, Hash)>,
+    is_counting: bool,
     /// The running time in the store, and the monotonic clock when it was read or written.
     stored: (u64, Duration),
 }
@@ -65,13 +78,23 @@ impl Counts {
         for record in Scan::new(store, Tree::Orders, tag::VETOED) {
             vetoed.insert(Hash(record?.0[1..].try_into().map_err(|_| DAMAGED)?));
         }
+        let mut vetoed_moves = BTreeMap::new();
+        for record in Scan::new(store, Tree::Orders, tag::VETOED_MOVE) {
+            let (key, expiry) = record?;
+            let hash = Hash(key[1..].try_into().map_err(|_| DAMAGED)?);
+            vetoed_moves.insert(hash, Millis(number(&expiry)?));
+        }
         let time = store.get(Tree::Orders, &[tag::RUNNING_TIME])?;
         let time = time.map_or(Ok(0), |bytes| number(&bytes))?;
         Ok(Self {
+            is_counting: has_count(&marks),
             marks,
             vetoed,
+            vetoed_moves,
             waits: Arc::default(),
             sheets: Vec::new(),
+            basis: (Vetoes::new(), Millis(0)..=Millis(0)),
+            announced: BTreeSet::new(),
             stored: (time, steady),
         })
     }
@@ -88,9 +111,41 @@ impl Counts {
     }
 
     pub(crate) fn is_counting(&self) -> bool {
-        self.marks
-            .values()
-            .any(|mark| matches!(mark, Mark::Counting { .. }) && *mark != Mark::FOLLOWS_PEERS)
+        self.is_counting
+    }
+
+    /// Returns the hashes of a subject's announcements.
+    pub(crate) fn announcements(&self, subject: Hash) -> impl Iterator<Item = &Hash> {
+        let all = (subject, Hash([0; 32]))..=(subject, Hash([u8::MAX; 32]));
+        self.announced.range(all).map(|(_, posting)| posting)
+    }
+
+    /// Returns whether the node remembers that a veto has ended a subject.
+    pub(crate) fn is_vetoed(&self, subject: &Hash) -> bool {
+        self.vetoed.contains(subject) || self.vetoed_moves.contains_key(subject)
+    }
+
+    /// Commits vetoed moves with their expiries, and forgets those that expired before `long_ago`.
+    pub(crate) fn add_vetoed_moves(
+        &mut self,
+        store: &dyn Store,
+        moves: &[(Hash, Millis)],
+        long_ago: Millis,
+    ) -> Read<()> {
+        let key = |hash: &Hash| tagged(tag::VETOED_MOVE, hash.as_bytes());
+        for moves in moves.chunks(MAX_CHANGES) {
+            let old = self.vetoed_moves.iter().filter(|(_, expiry)| **expiry < long_ago);
+            let old: Vec<Hash> = old.map(|(hash, _)| *hash).take(MAX_CHANGES).collect();
+            let batch = old.iter().fold(Batch::new(), |b, hash| b.delete(Tree::Orders, key(hash)));
+            let put = |b: Batch, (hash, expiry): &(Hash, Millis)| {
+                b.put(Tree::Orders, key(hash), expiry.0.to_be_bytes())
+            };
+            store.commit(moves.iter().fold(batch, put))?;
+            old.iter().for_each(|hash| _ = self.vetoed_moves.remove(hash));
+            self.vetoed_moves.extend(moves.iter().copied());
+            self.sheets.clear();
+        }
+        Ok(())
     }
 
     /// Commits vetoed hashes, as far as there is room.
@@ -140,6 +195,11 @@ impl Counts {
                 None => self.marks.remove(hash),
             };
         }
+        self.is_counting = has_count(&self.marks);
         Ok(())
     }
+}
+
+fn has_count(marks: &BTreeMap<Hash, Mark>) -> bool {
+    marks.values().any(|mark| matches!(mark, Mark::Counting { .. }) && *mark != Mark::FOLLOWS_PEERS)
 }

@@ -13,11 +13,10 @@ use quorate_board::{
     Held, Notice, Posting, Section, Sheet,
     call::{Listing, Query},
     cooling::{
-        Announcement, Stage, Stages, announced_order, latest_vetoes, replaced_rules, rules,
-        subject, vetoes,
+        Announcement, Stage, Stages, Waits, latest_vetoes, replaced_rules, rules, subject, vetoes,
     },
     hybrid, owner, readers, refresh, rollback,
-    sheet::{MAX_ORDERS_PER_SIGNER, MAX_PER_SIGNER},
+    sheet::{MAX_MOVES, MAX_ORDERS_PER_SIGNER, MAX_PER_SIGNER},
 };
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
 use quorate_rpc::{Fault, FaultKind};
@@ -32,7 +31,7 @@ const RESERVED: usize = 16;
 
 /// The announcements that stay on the board although they are finished, so that logs can be read.
 /// As many older ones stay if they were not carried out.
-const KEPT: usize = 128;
+pub(super) const KEPT: usize = 128;
 
 pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) -> Result<(), Fault> {
     if *caller != Reader::Party {
@@ -59,10 +58,16 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
             room(rollback::rules(sheet).count(), MAX_RULES, "rules about quick rollbacks")
         }
         Notice::Announcement(announced) if known.is_none() => {
-            let is_own =
-                |h: &&Held| h.posting.operators().iter().any(|o| posting.operators().contains(o));
-            let open = sheet.live(now).filter(is_own).filter(|h| !is_finished(core, h));
-            room(open.count(), MAX_ORDERS_PER_SIGNER, "waiting orders of one operator")?;
+            if !has_room_as_move(core, sheet, held)? {
+                let is_own = |h: &&Held| {
+                    h.posting.operators().iter().any(|o| posting.operators().contains(o))
+                };
+                let open = sheet.live(now).filter(is_own);
+                let open = open.filter(|held| posting.is_move() || !held.posting.is_move());
+                let open = open.filter(|held| !is_finished(core, held)).take(MAX_ORDERS_PER_SIGNER);
+                let what = format!("waiting orders of one operator, or {MAX_MOVES} moves");
+                room(open.count(), MAX_ORDERS_PER_SIGNER, &what)?;
+            }
             verify(core, announced, held)?;
             // It may come to qualify only once its short wait is over, so that is not asked here.
             if rollback::may_be_one(
@@ -78,6 +83,13 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
         }
         _ => Ok(()),
     }
+}
+
+/// Returns whether a posting is the first announcement of a move, and the section has room for a drain.
+pub(super) fn has_room_as_move(core: &Core, sheet: &Sheet, held: &Held) -> Result<bool, Fault> {
+    Ok(held.posting.is_move()
+        && sheet.0.len() < MAX_MOVES
+        && !cooling::is_announced(&core.local, &subject(&held.posting))?)
 }
 
 fn room(count: usize, most: usize, what: &str) -> Result<(), Fault> {
@@ -113,14 +125,13 @@ fn verify(core: &Core, announced: &Announcement, held: &Held) -> Result<(), Faul
     if roster != cluster.roster_hash() {
         return Err(invalid(&"it names an earlier roster; make a new order"));
     }
-    let hash = subject(&held.posting);
     // It only brings further signatures, and the first announcement has waited meanwhile.
-    if local.sheet(Section::Waiting)?.live(local.now().wall).any(|h| subject(&h.posting) == hash)
-        && announced_order(&held.posting).is_some_and(|o| rollback::is_about_access(&o.action))
+    if held.posting.order().is_some_and(|order| rollback::is_about_access(&order.action))
+        && cooling::is_announced(local, &subject(&held.posting))?
     {
         return Ok(());
     }
-    let (wait, _) = judge(core, announced, &hash)?;
+    let wait = wait(core, held, &*cooling::waits(local)?)?;
     if local.now().wall.plus(wait) >= expires_at.min(held.posting.posting().expires_at) {
         let days = wait / Millis::DAY + 2;
         let text = format!(
@@ -131,60 +142,70 @@ fn verify(core: &Core, announced: &Announcement, held: &Held) -> Result<(), Faul
     Ok(())
 }
 
-/// Returns the wait of what is announced, and its stage if no wait can change that any more.
-pub(super) fn judge(
-    core: &Core,
-    announced: &Announcement,
-    hash: &Hash,
-) -> Result<(u64, Option<Stage>), Fault> {
-    let (local, cluster) = (&*core.local, core.local.cluster());
-    let invalid = |e: quorate_types::CodecError| Fault::invalid(e.to_string());
+/// Returns the wait of what is announced.
+fn wait(core: &Core, held: &Held, waits: &Waits) -> Result<u64, Fault> {
+    match (held.posting.notice(), held.posting.order()) {
+        (_, Some(order)) => widening::wait_under(&core.local, waits, order),
+        (Notice::Announcement(Announcement::Rosters(_)), _) => Ok(waits.longest()),
+        (Notice::Announcement(Announcement::Decree(_, signed)), _) => {
+            core.papers.get(&core.local)?.wait(&core.local, &parse(&signed.body)?)
+        }
+        _ => Ok(0),
+    }
+}
+
+/// Returns the stage of what is announced, if no wait can change that any more.
+pub(super) fn fate(core: &Core, held: &Held) -> Result<Option<Stage>, Fault> {
+    let (local, cluster, hash) = (&*core.local, core.local.cluster(), subject(&held.posting));
     let failed = |e: crate::records::RecordError| e.fault(local);
-    let (wait, has_passed, is_overtaken) = match announced {
-        Announcement::Order(signed) => {
-            let order = Order::from_bytes(&signed.0.body).map_err(invalid)?;
-            let has_passed = holds(&*local.store, hash).map_err(failed)? == Holds::Whole;
-            let is_overtaken = widening::is_overtaken(local, &order).map_err(failed)?;
-            (widening::wait(local, &order)?, has_passed, is_overtaken)
+    let (has_passed, is_overtaken) = match (held.posting.notice(), held.posting.order()) {
+        (_, Some(order)) => {
+            let has_passed = holds(&*local.store, &hash).map_err(failed)? == Holds::Whole;
+            (has_passed, !has_passed && widening::is_overtaken(local, order).map_err(failed)?)
         }
-        Announcement::Rosters(rosters) => {
-            let last = rosters.last().map_or(&[][..], |last| &last.0.body[..]);
-            let version = Roster::from_bytes(last).map_err(invalid)?.version;
-            let has_passed = cluster.roster_at(version).is_some_and(|(_, own)| own == *hash);
-            let is_overtaken = !has_passed && cluster.extended(rosters).is_err();
-            (cooling::waits(local)?.longest(), has_passed, is_overtaken)
+        (Notice::Announcement(Announcement::Rosters(rosters)), _) => {
+            let last: Roster = parse(rosters.last().map_or(&[][..], |last| &last.0.body[..]))?;
+            let has_passed = cluster.roster_at(last.version).is_some_and(|(_, own)| own == hash);
+            (has_passed, !has_passed && cluster.extended(rosters).is_err())
         }
-        Announcement::Decree(_, signed) => {
-            let decree = Decree::from_bytes(&signed.body).map_err(invalid)?;
-            let kept = core.papers.get(local)?;
-            let is_overtaken = decree.roster_hash != cluster.roster_hash();
-            (kept.wait(local, &decree)?, kept.papers.decree(hash).is_some(), is_overtaken)
+        (Notice::Announcement(Announcement::Decree(_, signed)), _) => {
+            let is_overtaken = parse::<Decree>(&signed.body)?.roster_hash != cluster.roster_hash();
+            (core.papers.get(local)?.papers.decree(&hash).is_some(), is_overtaken)
         }
-        _ => (0, false, true),
+        _ => (false, true),
     };
-    Ok((wait, has_passed.then_some(Stage::Passed).or(is_overtaken.then_some(Stage::Overtaken))))
+    Ok(has_passed.then_some(Stage::Passed).or(is_overtaken.then_some(Stage::Overtaken)))
+}
+
+fn parse<F: Format>(bytes: &[u8]) -> Result<F, Fault> {
+    F::from_bytes(bytes).map_err(|e| Fault::invalid(e.to_string()))
 }
 
 /// Returns whether a veto of a posting counts. One operator can announce, and then veto, an order that
 /// needs no wait or is applied already.
 pub(super) fn can_be_stopped(core: &Core, held: &Held) -> Result<bool, Fault> {
-    let Notice::Announcement(announced) = held.posting.notice() else { return Ok(true) };
-    let (wait, stage) = judge(core, announced, &subject(&held.posting))?;
-    Ok(wait > 0 && stage != Some(Stage::Passed))
+    Ok(!matches!(held.posting.notice(), Notice::Announcement(_))
+        || (fate(core, held)? != Some(Stage::Passed)
+            && wait(core, held, &*cooling::waits(&core.local)?)? > 0))
 }
 
 fn is_finished(core: &Core, held: &Held) -> bool {
-    let Notice::Announcement(announced) = held.posting.notice() else { return false };
-    matches!(judge(core, announced, &subject(&held.posting)), Ok((_, Some(_))))
+    matches!(fate(core, held), Ok(Some(_)))
 }
 
 pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Hash> {
     if section == Section::Waiting {
         let mut all: Vec<&Held> = sheet.0.values().collect();
         all.sort_by_key(|held| std::cmp::Reverse(held.arrived));
-        let old = all.into_iter().skip(KEPT).filter(|held| is_finished(core, held));
-        let (done, dropped): (Vec<&Held>, Vec<&Held>) =
+        // A vetoed drain makes room for a corrected one.
+        let is_stopped = |held: &Held| {
+            held.posting.is_move()
+                && cooling::is_vetoed(&core.local, &subject(&held.posting)).unwrap_or(false)
+        };
+        let old = all.into_iter().skip(KEPT).filter(|h| is_stopped(h) || is_finished(core, h));
+        let (done, mut dropped): (Vec<&Held>, Vec<&Held>) =
             old.partition(|held| unfinished::is_carried_out(core, held).unwrap_or(false));
+        dropped.retain(|held| !unfinished::can_resume(core, held));
         let removed = done.into_iter().chain(dropped.into_iter().skip(KEPT));
         return removed.map(|held| held.posting.hash()).collect();
     }
@@ -225,7 +246,8 @@ pub(crate) fn count(core: &Core) -> u64 {
     let now = core.local.now().wall;
     let stages = [Section::Cooling, Section::Waiting].into_iter().filter_map(|section| {
         let sheet = core.local.sheet(section).ok().filter(|sheet| !sheet.0.is_empty())?;
-        Stages::from_bytes(&annex(core, section, &sheet.live(now).collect::<Vec<_>>()).ok()?).ok()
+        Stages::from_bytes(&annex(core, section, None, &sheet.live(now).collect::<Vec<_>>()).ok()?)
+            .ok()
     });
     let stages = stages.flat_map(|stages| stages.0.into_values());
     stages.filter(|stage| matches!(stage, Stage::Waits(_) | Stage::Due)).count() as u64
@@ -269,21 +291,26 @@ pub(super) fn passed(core: &Core, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
 }
 
 /// Returns the stages of the listed postings. The rules bring those of other sections that wait.
-pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
+pub(super) fn annex(
+    core: &Core,
+    section: Section,
+    only: Option<Hash>,
+    listed: &[&Held],
+) -> Result<Vec<u8>, Fault> {
     let local = &*core.local;
     let (mut stages, mut open) = (Stages::default(), Vec::new());
     let waits = cooling::waits(local)?;
     for held in listed {
         let notice = held.posting.notice();
-        let Notice::Announcement(announced) = notice else {
+        if !matches!(notice, Notice::Announcement(_)) {
             open.push((*held, waits.for_posting(notice), true));
             continue;
-        };
-        match judge(core, announced, &subject(&held.posting))? {
-            (_, Some(stage)) => drop(stages.0.insert(held.posting.hash(), stage)),
-            (wait, None) => {
+        }
+        match fate(core, held)? {
+            Some(stage) => drop(stages.0.insert(held.posting.hash(), stage)),
+            None => {
                 let short = widening::rollback::wait_of(local, &held.posting)?;
-                open.push((*held, short.unwrap_or(wait), true));
+                open.push((*held, short.map_or_else(|| wait(core, held, &waits), Ok)?, true));
             }
         }
     }
@@ -314,7 +341,7 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
         }
     })?;
     if section == Section::Waiting {
-        unfinished::complete(core, &mut stages)?;
+        unfinished::complete(core, only, &mut stages)?;
     }
     Ok(stages.to_bytes())
 }

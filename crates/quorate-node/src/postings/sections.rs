@@ -76,11 +76,11 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
 /// Returns what the node adds to its listing of these postings.
 pub(super) fn annex(
     core: &Core,
-    section: Section,
+    query: &Query,
     listed: &[&Held],
     reader: &Reader,
 ) -> Result<Vec<u8>, Fault> {
-    match section {
+    match query.section {
         // The administrator's freezes can name the keys of other tenants.
         Section::Freezes if *reader != Reader::Party => Ok(Vec::new()),
         Section::Freezes => Ok(crate::access::freezes::unposted(&core.access)?.to_bytes()),
@@ -88,7 +88,9 @@ pub(super) fn annex(
         Section::Cooling | Section::Waiting if *reader != Reader::Party => {
             super::cooling::passed(core, listed)
         }
-        Section::Cooling | Section::Waiting => super::cooling::annex(core, section, listed),
+        Section::Cooling | Section::Waiting => {
+            super::cooling::annex(core, query.section, query.only, listed)
+        }
         Section::Mandates => super::mandates::annex(core, listed),
         Section::Approvers => super::approvals::annex(core, listed),
         // Most sections have none.

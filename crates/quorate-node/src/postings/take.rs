@@ -1,6 +1,6 @@
 //! Decides whether a node takes a posting, and stores it.
 
-use super::sections;
+use super::{sections, sweep};
 use crate::{
     authority::peers, core::Core, local::board::place, log::unlogged, views::readers::Reader,
 };
@@ -12,11 +12,11 @@ use quorate_board::{
 };
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Tree};
-use quorate_types::{Attested, Format, Hash, Millis};
+use quorate_types::{Attested, Event, Format, Hash, Millis};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The most postings that one commit removes, so that it remains below the store's limit.
-const MAX_REMOVED: usize = 64;
+pub(super) const MAX_REMOVED: usize = 64;
 
 /// Takes a posting or its new signatures: durable, and in the audit log, when this returns. Blocks.
 pub(super) fn take(
@@ -65,7 +65,10 @@ pub(super) fn take(
         return Ok(());
     }
     sections::admit(core, &sheet, &held, caller)?;
-    if known.is_none() && sheet.check_room(&held, now).is_err() {
+    let is_full = known.is_none()
+        && !super::cooling::has_room_as_move(core, &sheet, &held)?
+        && sheet.check_room(&held, now).is_err();
+    if is_full {
         // Only this commit would remove the postings that have become pointless.
         let mut rest = Sheet::clone(&sheet);
         for hash in sections::superseded(core, section, &sheet) {
@@ -74,7 +77,8 @@ pub(super) fn take(
         rest.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
     }
     let is_news = known.is_none_or(|known| known.confirmed != held.confirmed);
-    store(core, section, &sheet, held, is_news, now)
+    let tidies = is_full || !sweep::is_crowded(section, &sheet);
+    store(core, &sheet, held, is_news, tidies.then_some(now))
 }
 
 /// Returns whether enough peers under the same newest roster have confirmed the posting.
@@ -102,40 +106,58 @@ fn is_vouched(
         || peers::include_honest(authority, count, None)?)
 }
 
-/// Commits a posting, and removes those that are over or superseded.
+/// Commits a posting. With a time to `tidy` by, it removes those that are over or superseded.
 fn store(
     core: &Core,
-    section: Section,
     before: &Arc<Sheet>,
     held: Held,
     is_news: bool,
-    now: Millis,
+    tidy: Option<Millis>,
 ) -> Result<(), Fault> {
-    let (local, hash) = (&*core.local, held.posting.hash());
+    let (section, hash) = (held.posting.notice().section(), held.posting.hash());
     let stored = held.stored();
-    let mut batch = Batch::new().put(Tree::Orders, place(section, &hash), stored.to_bytes());
+    let batch = Batch::new().put(Tree::Orders, place(section, &hash), stored.to_bytes());
     // Outside nodes can make a new node believe in the end of the owner's rule. That must not get it
     // a share from dealers who still have the rule.
     let is_owners = matches!(held.posting.notice(), Notice::OwnerRule(_));
     let mut after = Sheet::clone(before);
     after.0.insert(hash, held);
-    let superseded = sections::superseded(core, section, &after);
-    if superseded.contains(&hash) {
+    let pointless = tidy.map(|now| pointless(core, section, &after, now)).unwrap_or_default();
+    if pointless.contains(&hash) {
         if !is_owners {
             core.authority.superseded.note(hash);
         }
         let text = "a later order has already lifted or replaced this one";
         return Err(Fault::new(FaultKind::FailedPrecondition, text));
     }
+    let removed = pointless.into_iter().take(MAX_REMOVED).collect();
+    let events = if is_news && section.is_logged() { logged::events(&stored) } else { Vec::new() };
+    commit(core, section, (before, after), &removed, batch, events)
+}
+
+/// Returns the postings that are superseded, and then those that are over.
+pub(super) fn pointless(core: &Core, section: Section, sheet: &Sheet, now: Millis) -> Vec<Hash> {
     let is_gone = |held: &Held| held.is_over(now) && !super::unfinished::is_remembered(held, now);
-    let over = after.0.iter().filter(|(_, held)| is_gone(held)).map(|(hash, _)| *hash);
-    let removed: BTreeSet<Hash> = superseded.into_iter().chain(over).take(MAX_REMOVED).collect();
-    batch = batch.and(super::ended::keep(&*local.store, section, before, &removed));
-    for hash in &removed {
+    let over = sheet.0.iter().filter(|(_, held)| is_gone(held)).map(|(hash, _)| *hash);
+    sections::superseded(core, section, sheet).into_iter().chain(over).collect()
+}
+
+/// Commits the change from one sheet to another, without the `removed` postings, and logs its events.
+/// Runs under the section's lock.
+pub(super) fn commit(
+    core: &Core,
+    section: Section,
+    (before, mut after): (&Arc<Sheet>, Sheet),
+    removed: &BTreeSet<Hash>,
+    batch: Batch,
+    events: Vec<Event>,
+) -> Result<(), Fault> {
+    let local = &*core.local;
+    let mut batch = batch.and(super::ended::keep(&*local.store, section, before, removed));
+    for hash in removed {
         after.0.remove(hash);
         batch = batch.delete(Tree::Orders, place(section, hash));
     }
-    let events = if is_news && section.is_logged() { logged::events(&stored) } else { Vec::new() };
     let batch =
         unlogged::mark(&*local.store, core.log.unlogged.sweep(Batch::new()).and(batch), &events);
     if let Err(error) = local.store.commit(batch) {

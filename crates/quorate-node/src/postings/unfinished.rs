@@ -3,7 +3,7 @@
 //! An announcement *lapses* when it expires or its poster leaves. It then counts for nothing, but the
 //! node still states its stage, so that a status can report the loss.
 
-use super::cooling::judge;
+use super::cooling::fate;
 use crate::{
     cooling,
     core::Core,
@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_board::{
     Held, Notice, Section, Sheet,
-    cooling::{Announcement, Stage, Stages, Veto, announced_order, subject},
+    cooling::{Announcement, Stage, Stages, Veto, subject},
 };
 use quorate_recovery::Decree;
 use quorate_rpc::Fault;
@@ -20,7 +20,7 @@ use quorate_types::{Format, Hash, Millis, Terms};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The milliseconds for which a node keeps an expired announcement, and a veto that may dismiss it.
-const REMEMBERED: u64 = 90 * Millis::DAY;
+pub(super) const REMEMBERED: u64 = 90 * Millis::DAY;
 
 /// Returns whether a posting stays in its section, though it may have expired.
 pub(super) fn is_remembered(held: &Held, now: Millis) -> bool {
@@ -46,14 +46,24 @@ pub(super) fn is_carried_out(core: &Core, held: &Held) -> Result<bool, Fault> {
 }
 
 fn has_passed(core: &Core, held: &Held) -> Result<bool, Fault> {
-    let Notice::Announcement(announced) = held.posting.notice() else { return Ok(true) };
-    Ok(judge(core, announced, &subject(&held.posting))?.1 == Some(Stage::Passed))
+    Ok(fate(core, held)? == Some(Stage::Passed))
+}
+
+/// Returns whether an applied order, which is not carried out, can still give this node a share.
+/// Coordinators try its ceremony again for as long as it is announced.
+pub(super) fn can_resume(core: &Core, held: &Held) -> bool {
+    let (local, Some(order)) = (&*core.local, held.posting.order()) else { return false };
+    let is_member = |terms: Terms<'_>| terms.committee.member(local.me.index).is_some();
+    held.is_live(local.now().wall)
+        && order.roster_hash == local.cluster().roster_hash()
+        && Terms::from_action(&order.action).is_some_and(is_member)
+        && has_passed(core, held).unwrap_or(true)
 }
 
 /// Returns whether the announced order has a ceremony of whose end this node does not know.
 fn lacks_epoch(store: &dyn Store, held: &Held) -> Read<bool> {
-    let order = announced_order(&held.posting);
-    let Some(terms) = order.as_ref().and_then(|order| Terms::from_action(&order.action)) else {
+    let Some(terms) = held.posting.order().and_then(|order| Terms::from_action(&order.action))
+    else {
         return Ok(false);
     };
     let epoch = records::epochs(store, terms.name, terms.version)?.in_force;
@@ -61,22 +71,23 @@ fn lacks_epoch(store: &dyn Store, held: &Held) -> Read<bool> {
 }
 
 /// Adds the lapsed announcements to the stages of the listed ones, and ties each order of a chain to
-/// its predecessor.
-pub(super) fn complete(core: &Core, stages: &mut Stages) -> Result<(), Fault> {
+/// its predecessor. `only` is the one posting that was asked for.
+pub(super) fn complete(core: &Core, only: Option<Hash>, stages: &mut Stages) -> Result<(), Fault> {
     let (local, now) = (&*core.local, core.local.now().wall);
     let (sheet, rules) = (local.sheet(Section::Waiting)?, local.sheet(Section::Cooling)?);
     let vetoed = rules.0.values().filter_map(|held| match held.posting.notice() {
         Notice::Veto(veto) => veto.order,
         _ => None,
     });
-    let mut vetoed: BTreeSet<Hash> = vetoed.collect();
-    cooling::settled(local, |counts, _| vetoed.extend(&counts.vetoed))?;
-    for (hash, held) in &sheet.0 {
+    let vetoed: BTreeSet<Hash> = vetoed.collect();
+    for (hash, held) in only.map_or_else(|| sheet.0.range(..), |only| sheet.0.range(only..=only)) {
         if !held.is_live(now) && is_remembered(held, now) && !is_carried_out(core, held)? {
             let stage = if has_passed(core, held)? { Stage::Passed } else { Stage::Overtaken };
             stages.0.insert(*hash, stage);
         }
-        if stages.0.get(hash) == Some(&Stage::Overtaken) && vetoed.contains(&subject(&held.posting))
+        let subject = subject(&held.posting);
+        if stages.0.get(hash) == Some(&Stage::Overtaken)
+            && (vetoed.contains(&subject) || cooling::is_vetoed(local, &subject)?)
         {
             stages.0.insert(*hash, Stage::Vetoed);
         }
@@ -91,7 +102,7 @@ pub(super) fn complete(core: &Core, stages: &mut Stages) -> Result<(), Fault> {
 fn follow_predecessors(sheet: &Sheet, stages: &mut Stages) {
     let links = stages.0.iter_mut().filter_map(|(hash, stage)| {
         let posting = &sheet.0.get(hash)?.posting;
-        let order = announced_order(posting)?;
+        let order = posting.order()?;
         let number = Terms::from_action(&order.action)?.first_number;
         Some((number, subject(posting), order.predecessor, stage))
     });
@@ -101,20 +112,10 @@ fn follow_predecessors(sheet: &Sheet, stages: &mut Stages) {
     let mut earlier: BTreeMap<Hash, Vec<Stage>> = BTreeMap::new();
     for (_, order, predecessor, stage) in links {
         // Of several announcements of the predecessor, any one could let it pass.
-        let mut results =
-            earlier.get(&predecessor).into_iter().flatten().map(|s| after(*s, *stage));
+        let mut results = earlier.get(&predecessor).into_iter().flatten().map(|s| stage.after(*s));
         if let Some(first) = results.next().filter(|first| results.all(|other| other == *first)) {
             *stage = first;
         }
         earlier.entry(order).or_default().push(*stage);
-    }
-}
-
-fn after(predecessor: Stage, own: Stage) -> Stage {
-    match (predecessor, own) {
-        (_, Stage::Passed | Stage::Vetoed) => own,
-        (Stage::Vetoed | Stage::Overtaken, _) | (Stage::Waits(_), Stage::Due) => predecessor,
-        (Stage::Waits(first), Stage::Waits(second)) => Stage::Waits(first.max(second)),
-        _ => own,
     }
 }

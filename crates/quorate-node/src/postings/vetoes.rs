@@ -3,26 +3,44 @@
 //! A veto's posting expires, and leaves with its author. The hash of its subject stays.
 
 use crate::{authority::peers, cooling, core::Core, local::counts::Mark};
-use quorate_board::{Held, cooling::subject, vetoed::Vetoed};
+use quorate_board::{
+    Held,
+    cooling::subject,
+    vetoed::{MAX_VETOED, Vetoed},
+};
 use quorate_rpc::Fault;
-use quorate_types::{Attested, Hash};
+use quorate_types::{Attested, Hash, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Stores the subjects of the postings that are marked as vetoed, and returns all. After a crash
 /// before the commit, the marks are still there for the next call.
 pub(super) fn remember(core: &Core) -> Result<Vetoed, Fault> {
-    let marked: Vec<Held> = cooling::settled(&core.local, |counts, _| {
+    let local = &*core.local;
+    let (marked, known): (Vec<Held>, _) = cooling::settled(local, |counts, _| {
         let vetoed = counts.marks.iter().filter(|(_, mark)| **mark == Mark::Vetoed);
         let held = vetoed.filter_map(|(hash, _)| counts.sheets.iter().find_map(|s| s.0.get(hash)));
-        held.filter(|held| !counts.vetoed.contains(&subject(&held.posting))).cloned().collect()
+        let new = held.filter(|held| !counts.is_vetoed(&subject(&held.posting)));
+        (new.cloned().collect(), counts.vetoed.len())
     })?;
-    let mut ended = BTreeSet::new();
+    let (mut ended, mut moves) = (BTreeSet::new(), Vec::new());
     for held in marked {
-        if super::cooling::can_be_stopped(core, &held)? {
-            ended.insert(subject(&held.posting));
+        if !super::cooling::can_be_stopped(core, &held)? {
+            continue;
+        }
+        // A drain must leave room for rosters, which never expire.
+        match held.posting.order().filter(|_| held.posting.is_move()) {
+            Some(order) if known + ended.len() >= MAX_VETOED / 2 => {
+                moves.push((subject(&held.posting), order.expires_at));
+            }
+            _ => _ = ended.insert(subject(&held.posting)),
         }
     }
-    add(core, &ended)
+    let all = add(core, &ended)?;
+    cooling::settled(local, |counts, now| {
+        let long_ago = Millis(now.wall.0.saturating_sub(super::unfinished::REMEMBERED));
+        counts.add_vetoed_moves(&*local.store, &moves, long_ago).map_err(|e| e.fault(local))
+    })??;
+    Ok(all)
 }
 
 /// Takes the hashes that an honest peer states, and returns the node's own statement.

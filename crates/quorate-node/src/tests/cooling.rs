@@ -1,5 +1,6 @@
 //! What waits for its cooling-off at a node, and what thieves with a quorum's keys try against it.
 
+mod drain;
 mod lasting;
 mod liars;
 mod rollback;

@@ -131,6 +131,10 @@ fn many(
         count(before, "was", "were"),
         count(failed.len(), "key", "keys")
     )];
+    if !waiting.is_empty() {
+        lines[0] +=
+            &format!(", {} for a cooling-off", count(waiting.len(), "key waits", "keys wait"));
+    }
     let (stale, failures) = (failed.iter().filter(|(.., e)| e.is_stale()).count(), failed.len());
     let failed = failed.into_iter().map(|(key, order, error)| {
         let file = order.and_then(|order| files.get(&order)?.file_name());

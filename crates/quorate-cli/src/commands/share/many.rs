@@ -112,11 +112,15 @@ pub(crate) async fn warn_of_waiting(operator: &Operator) {
         Ok(cooling) => cooling.orders,
         Err(error) => return eprintln!("warning: the waiting orders are unknown: {error}"),
     };
-    for waiting in orders.iter().filter(|waiting| waiting.is_open()) {
-        if waiting.announced().is_some_and(|order| Terms::stated(&order.action).is_some()) {
-            let (id, title) = (waiting.order.short(), &waiting.title);
-            eprintln!("warning: order {id} ({title}) must be made again if its key moves first");
-        }
+    let mut chained = orders.iter().filter(|waiting| {
+        waiting.is_open() && waiting.announced().is_some_and(|o| Terms::stated(&o.action).is_some())
+    });
+    for waiting in chained.by_ref().take(SHOWN) {
+        let (id, title) = (waiting.order.short(), &waiting.title);
+        eprintln!("warning: order {id} ({title}) must be made again if its key moves first");
+    }
+    if let more @ 1.. = chained.count() {
+        eprintln!("warning: so must {more} more; quorate order waiting lists them");
     }
 }
 

@@ -38,7 +38,7 @@ type Store = dyn Fn(&DraftedMove) -> io::Result<()> + Send + Sync;
 impl Run {
     pub(super) fn new(admin: Admin<'_>, many: &ManyMoves, goal: Goal) -> Self {
         Self {
-            operator: admin.operator.for_task(),
+            operator: admin.operator.for_batch(),
             order_life: admin.life,
             many: many.clone(),
             goal,

@@ -1,34 +1,45 @@
 //! Announces what the nodes make wait, and tells the caller until when.
 
-use super::{CoolingOff, Waiting};
+use super::{CoolingOff, Veto, Waiting};
 use crate::{
+    board::waiting::Announced,
     error::{Error, released::WAITS},
     operator::Operator,
 };
 use quorate_board::{
-    Notice,
+    Notice, Section, SignedPosting,
     cooling::{Announcement, Stage},
 };
-use quorate_types::{Millis, Order, SignedRoster, order::MAX_ORDER_LIFE};
+use quorate_quorum::board::Reading;
+use quorate_types::{Hash, Millis, Order, SignedRoster, Terms, order::MAX_ORDER_LIFE};
 use std::time::Duration;
+use tokio::sync::{MappedMutexGuard, MutexGuard};
 
 impl Operator {
     /// Announces what the nodes have refused for its cooling-off, and returns the error of its
     /// submission.
     pub(crate) async fn announce(&self, announced: Announcement, expires_at: Millis) -> Error {
         let result = async {
+            if let Some(batch) = &self.announced {
+                return Box::pin(self.announce_among(batch, announced, expires_at)).await;
+            }
             let state = self.cooling_off().await?;
-            self.announce_in(state, announced, expires_at).await
+            let (state, waiting) = self.announce_in(state, announced, expires_at).await?;
+            Ok(outcome(&state.orders, &state.vetoes, &waiting))
         };
-        result.await.map_or_else(|error| error, |(state, waiting)| outcome(&state, &waiting))
+        result.await.unwrap_or_else(|error| error)
     }
 
     /// Returns whether the order before this one in its chain cools off. Nodes cannot take it yet, even
     /// if it needs no wait itself.
     pub(crate) async fn follows_waiting(&self, order: &Order) -> bool {
         let waits =
-            |state: CoolingOff| state.order(&order.predecessor).is_some_and(Waiting::is_open);
-        order.chain().is_some() && self.cooling_off().await.is_ok_and(waits)
+            |orders: &[Waiting]| find(orders, &order.predecessor).is_some_and(Waiting::is_open);
+        order.chain().is_some()
+            && match &self.announced {
+                Some(batch) => self.orders_of(batch).await.is_ok_and(|orders| waits(&orders)),
+                None => self.cooling_off().await.is_ok_and(|state| waits(&state.orders)),
+            }
     }
 
     /// Announces a chain's new rosters if rosters wait, and fails until they have done so.
@@ -55,7 +66,11 @@ impl Operator {
         }
         let (state, waiting) = self.announce_in(state, announce(from), Millis(u64::MAX)).await?;
         let waited = waiting.stages.values().filter(|s| matches!(s, Stage::Due | Stage::Passed));
-        if 2 * waited.count() > state.nodes.len() { Ok(()) } else { Err(outcome(&state, &waiting)) }
+        if 2 * waited.count() > state.nodes.len() {
+            Ok(())
+        } else {
+            Err(outcome(&state.orders, &state.vetoes, &waiting))
+        }
     }
 
     async fn announce_in(
@@ -65,35 +80,106 @@ impl Operator {
         expires_at: Millis,
     ) -> Result<(CoolingOff, Waiting), Error> {
         let hash = announced.subject(self.cluster().fingerprint());
-        // A roster outlives its announcement, and can wait again.
-        let now = (self.client().0.clock)();
-        state.orders.retain(|known| {
-            known.is_open() || known.posting.as_ref().is_none_or(|p| now <= p.posting().expires_at)
-        });
-        if state.order(&hash).is_none_or(|known| known.stages.len() < state.nodes.len()) {
-            // The same posting again would not begin a second wait, nor outlive a veto.
-            let known = state.order(&hash).and_then(|known| known.posting.clone());
-            let signed = match known {
-                Some(known) => known.signed().clone(),
-                None => {
-                    let life = expires_at.0.saturating_sub((self.client().0.clock)().0);
-                    let life = Duration::from_millis(life.min(MAX_ORDER_LIFE));
-                    self.draft_posting(Notice::Announcement(announced), life).await?
-                }
-            };
-            self.post(&signed).await?;
+        let known = self.announcement(&state.orders, &hash);
+        if known.is_none_or(|known| known.stages.len() < state.nodes.len()) {
+            self.post(&self.posting(known, announced, expires_at).await?).await?;
             state = self.cooling_off().await?;
         }
-        let unlisted = || Error::Ceremony("the order has to wait, and no node lists it".into());
         let waiting = state.order(&hash).cloned().ok_or_else(unlisted)?;
         Ok((state, waiting))
     }
+
+    /// Announces an order of a batch, and reads only its own stages.
+    async fn announce_among(
+        &self,
+        batch: &Announced,
+        announced: Announcement,
+        expires_at: Millis,
+    ) -> Result<Error, Error> {
+        let (cluster, clock) = (self.cluster(), &self.client().0.clock);
+        let hash = announced.subject(cluster.fingerprint());
+        let known = self.announcement(&self.orders_of(batch).await?, &hash).cloned();
+        let signed = self.posting(known.as_ref(), announced, expires_at).await?;
+        // A node that holds the posting answers as it did the first time.
+        let posted = self.post(&signed).await?;
+        // It would never be due, as when nodes of an earlier release have no room for more.
+        if 2 * posted.refused_by.len() >= cluster.roster().nodes.len()
+            && let Some(first) =
+                posted.missing.iter().find(|m| posted.refused_by.contains(&m.node.index))
+        {
+            let text = format!(
+                "most nodes refuse to let the order wait; {}: {}",
+                first.node, first.reason
+            );
+            return Err(Error::Ceremony(text));
+        }
+        let asked = clock();
+        let own = self.client().read_board(Section::Waiting, Some(signed.hash())).await?;
+        let own = CoolingOff::new(&cluster, &Reading::default(), &own, &[], [asked, clock()]);
+        let mut waiting = own.order(&hash).cloned().ok_or_else(unlisted)?;
+        let rules = match waiting.is_open() {
+            true => CoolingOff::default(),
+            false => self.cooling_rules().await.unwrap_or_default(),
+        };
+        let mut orders = self.orders_of(batch).await?;
+        let order = waiting.announced().filter(|order| Terms::from_action(&order.action).is_some());
+        if let Some(before) = order.and_then(|order| find(&orders, &order.predecessor)) {
+            waiting.stage = waiting.stage.after(before.stage);
+            waiting.due_at = waiting.due_at.max(before.due_at).filter(|_| waiting.is_open());
+        }
+        let error = outcome(&orders, &rules.vetoes, &waiting);
+        orders.extend(known.is_none().then_some(waiting));
+        Ok(error)
+    }
+
+    async fn orders_of<'a>(
+        &self,
+        batch: &'a Announced,
+    ) -> Result<MappedMutexGuard<'a, Vec<Waiting>>, Error> {
+        let mut orders = batch.lock().await;
+        if orders.is_none() {
+            *orders = Some(Box::pin(self.cooling_off()).await?.orders);
+        }
+        Ok(MutexGuard::map(orders, Option::get_or_insert_default))
+    }
+
+    /// Returns a subject's announcement, unless that has expired. A roster outlives its announcement,
+    /// and can wait again.
+    fn announcement<'a>(&self, orders: &'a [Waiting], subject: &Hash) -> Option<&'a Waiting> {
+        let now = (self.client().0.clock)();
+        find(orders, subject).filter(|known| {
+            known.is_open() || known.posting.as_ref().is_none_or(|p| now <= p.posting().expires_at)
+        })
+    }
+
+    /// Drafts an announcement, or repeats the known one. That begins no second wait, and outlives no veto.
+    async fn posting(
+        &self,
+        known: Option<&Waiting>,
+        announced: Announcement,
+        expires_at: Millis,
+    ) -> Result<SignedPosting, Error> {
+        if let Some(known) = known.and_then(|known| known.posting.as_ref()) {
+            return Ok(known.signed().clone());
+        }
+        let life = expires_at.0.saturating_sub((self.client().0.clock)().0);
+        let life = Duration::from_millis(life.min(MAX_ORDER_LIFE));
+        self.draft_posting(Notice::Announcement(announced), life).await
+    }
 }
 
-fn outcome(state: &CoolingOff, waiting: &Waiting) -> Error {
+fn find<'a>(orders: &'a [Waiting], subject: &Hash) -> Option<&'a Waiting> {
+    orders.iter().find(|waiting| waiting.order == *subject)
+}
+
+fn unlisted() -> Error {
+    Error::Ceremony("the order has to wait, and no node lists it".into())
+}
+
+fn outcome(orders: &[Waiting], vetoes: &[Veto], waiting: &Waiting) -> Error {
     let (mut text, id) = (waiting.line(), waiting.order.short());
     if !waiting.is_open() {
-        let vetoes = state.vetoes.iter().filter(|v| v.order.is_none_or(|o| o == waiting.order));
+        let vetoes = vetoes.iter().filter(|v| v.order.is_none_or(|o| o == waiting.order));
         vetoes.for_each(|veto| text += &format!("; {}: {}", veto.by, veto.reason));
         return Error::ceremony(&text, &[]);
     }
@@ -109,7 +195,7 @@ fn outcome(state: &CoolingOff, waiting: &Waiting) -> Error {
             && other.title == waiting.title
             && predecessor(other) == predecessor(waiting)
     };
-    if let Some(rival) = state.orders.iter().find(is_rival) {
+    if let Some(rival) = orders.iter().find(is_rival) {
         text += &format!(
             "; order {} changes the same, and only one can take effect",
             rival.order.short()

@@ -57,11 +57,10 @@ impl Admin<'_> {
             let topic = Topic::subject(&order.action).unwrap_or(Topic::Clients);
             let history = self.operator.history(&[topic]).await?;
             let before = value_before(order, &history);
-            let announced: Vec<Order> =
-                others.iter().filter_map(|other| other.announced()).collect();
+            let announced = others.iter().filter_map(|other| other.posting.as_ref()?.order());
             // Nodes also list an order whose withdrawals alone act.
             let applied = history.iter().filter(|other| other.hash() != dropped.order);
-            let mut all = applied.map(VerifiedOrder::order).chain(&announced);
+            let mut all = applied.map(VerifiedOrder::order).chain(announced);
             all.any(|other| repeats(other, order, before.as_ref()))
         } else if let Some(roster) = roster(dropped) {
             let cluster = self.operator.cluster();
@@ -82,6 +81,7 @@ impl Admin<'_> {
         state: &CoolingOff,
         keys: &[ListedKey],
     ) -> Result<Vec<Dropped>, AdminError> {
+        let keys = &Keys::from_iter(keys.iter().map(|key| (key.name.as_str(), key)));
         let mut found = Vec::new();
         for dropped in self.dropped_orders(state).await? {
             let key = dropped.announced().and_then(|order| listed(&order, keys));
@@ -107,7 +107,8 @@ impl Admin<'_> {
 /// takes something away acts without having passed.
 pub(super) fn mark_overwritten(orders: &mut [Waiting]) {
     let unpassed = orders.iter().filter(|waiting| waiting.stage != Stage::Passed);
-    let unpassed = Vec::from_iter(unpassed.filter_map(|w| Some((w.order, w.announced()?))));
+    let unpassed = unpassed.filter_map(|waiting| Some((waiting.order, waiting.announced()?)));
+    let unpassed = Vec::from_iter(unpassed.filter(|(_, order)| order.action.revises().is_some()));
     let mut rivals: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for waiting in orders.iter_mut().filter(|waiting| waiting.stage == Stage::Passed) {
         let Some(order) = waiting.announced() else { continue };
@@ -189,13 +190,14 @@ fn roster(waiting: &Waiting) -> Option<Roster> {
     Roster::from_bytes(&rosters.last()?.0.body).ok()
 }
 
-fn listed<'a>(order: &Order, keys: &'a [ListedKey]) -> Option<&'a ListedKey> {
-    let name = order.action.key()?;
-    keys.iter().find(|key| key.name == name.as_str())
+type Keys<'a> = BTreeMap<&'a str, &'a ListedKey>;
+
+fn listed<'a>(order: &Order, keys: &Keys<'a>) -> Option<&'a ListedKey> {
+    keys.get(order.action.key()?.as_str()).copied()
 }
 
 /// Returns whether a version has neither the epoch that an order asks for, nor a later one.
-fn lacks_epoch(order: &Order, keys: &[ListedKey]) -> bool {
+fn lacks_epoch(order: &Order, keys: &Keys<'_>) -> bool {
     let key = listed(order, keys).filter(|key| !key.is_destroyed());
     let Some((terms, key)) = Terms::from_action(&order.action).zip(key) else { return false };
     let version = terms.version.get();

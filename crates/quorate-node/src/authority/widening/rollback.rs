@@ -17,7 +17,7 @@ use crate::{
 };
 use quorate_board::{
     Notice, Section, VerifiedPosting,
-    cooling::{MAX_WAIT, announced_order, subject},
+    cooling::{MAX_WAIT, subject},
     mandate::given,
     rollback::{self, entries, is_about_access, unanimous},
 };
@@ -43,7 +43,7 @@ pub(crate) fn wait(local: &Local, order: &Order) -> Result<Option<u64>, Fault> {
 
 /// Returns the short wait of an announcement, if it is that of a quick rollback.
 pub(crate) fn wait_of(local: &Local, announced: &VerifiedPosting) -> Result<Option<u64>, Fault> {
-    if !is_watched(local)? {
+    if announced.is_move() || !is_watched(local)? {
         return Ok(None);
     }
     unanimous(announced, &local.cluster()).map_or(Ok(None), |order| wait(local, &order))
@@ -158,11 +158,11 @@ fn has_gained(local: &Local, group: &GroupName, own: Side, since: Millis) -> Res
     let open = waiting
         .live(local.now().wall)
         .filter(|held| !cooling::has_met_veto(local, &held.posting.hash()));
-    for order in open.filter_map(|held| announced_order(&held.posting)) {
+    for order in open.filter_map(|held| held.posting.order()) {
         let action = &order.action;
         let Some((about, _)) = action.revises().filter(|_| side(action) == own) else { continue };
         if groups(&gains(&served(store, &about).map_err(failed)?, action)).contains(group)
-            && !is_overtaken(local, &order).map_err(failed)?
+            && !is_overtaken(local, order).map_err(failed)?
             && withdrawal(local, action).map_err(failed)?.is_none()
         {
             return Ok(true);
