@@ -142,6 +142,10 @@ fn orders_wait_and_one_operator_vetoes() {
     watch.kill().unwrap();
     watch.wait().unwrap();
     assert!(waited && vetoed, "{seen:?}");
+
+    let ended = cluster.operator(&["--strict", "order", "veto", "--end"]);
+    assert_eq!(ended.status.code(), Some(9), "{}", stderr(&ended));
+    assert!(stderr(&ended).contains("operator-3 still vetoes everything"), "{}", stderr(&ended));
 }
 
 #[test]

@@ -290,6 +290,9 @@ pub fn notice_horizon(now: Millis) -> Millis {
     now.plus(GRANT_EXPIRY_NOTICE.as_secs() * 1000)
 }
 
+/// The time that each listed key adds to the limit for a client's whole list.
+pub(crate) const LISTING_PER_KEY: Duration = Duration::from_millis(2);
+
 /// The wait for one node's answer about the board. People wait for the slowest node.
 pub(crate) const BOARD_TIMEOUT: Duration = Duration::from_secs(5);
 

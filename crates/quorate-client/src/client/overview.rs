@@ -8,9 +8,14 @@ use crate::{
         api::{ClusterStatus, KeySummary, KeysPage},
         transport::{BoxFuture, Transport},
     },
+    timing::LISTING_PER_KEY,
 };
 use quorate_rpc::Deadline;
 use quorate_types::{KeyName, KeyVersion};
+use tokio::time::Instant;
+
+/// The most keys of a list.
+const MAX_LISTED: u32 = 1_000_000;
 
 /// The cluster's health, lists of keys, and the key of a ciphertext.
 impl Client {
@@ -28,7 +33,11 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::cluster_status`].
     pub async fn list_keys(&self) -> Result<Vec<KeySummary>, Error> {
-        self.first_answer(|transport, deadline| Box::pin(all_pages(transport, deadline))).await
+        self.first_answer(|transport, deadline| {
+            let page = |after, deadline| transport.keys_page(after, deadline);
+            Box::pin(all_pages(transport.party(), page, deadline))
+        })
+        .await
     }
 
     /// Returns the page of [`Client::list_keys`] that begins after a name. Not a stable interface.
@@ -64,18 +73,54 @@ impl Client {
     }
 }
 
-/// Fetches every page under one deadline, which also ends a list that a liar never finishes.
-async fn all_pages(
-    transport: &dyn Transport,
+/// Fetches every page. Each has as long as the first, and all together get more time only for further
+/// keys, which ends a list that a liar never finishes.
+async fn all_pages<F: Future<Output = Result<KeysPage, Error>>>(
+    party: String,
+    page: impl Fn(String, Deadline) -> F,
     deadline: Deadline,
 ) -> Result<Vec<KeySummary>, Error> {
-    let mut keys = Vec::new();
+    let (mut keys, first, span) =
+        (Vec::<KeySummary>::new(), deadline.instant(), deadline.remaining());
     // The empty cursor asks for the first page.
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page = transport.keys_page(after, deadline).await?;
+        let count = u32::try_from(keys.len()).unwrap_or(u32::MAX);
+        if count > MAX_LISTED {
+            return Err(Error::coordinator(&party, "lists more keys than a cluster can have"));
+        }
+        let left = (first + LISTING_PER_KEY * count).saturating_duration_since(Instant::now());
+        let page = page(after, Deadline::after(left.min(span))).await?;
         keys.extend(page.keys);
         next = page.next;
     }
     Ok(keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{cell::Cell, time::Duration};
+
+    /// Lists so many pages, each of which takes half a second. Also returns the time that has passed.
+    async fn list(pages: u32, keys: usize) -> (Result<usize, Error>, Duration) {
+        let (sent, begun) = (&Cell::new(0), Instant::now());
+        let page = |_, deadline: Deadline| async move {
+            let answer = tokio::time::sleep(Duration::from_millis(500));
+            let late = |_| Error::Invalid("late".into());
+            tokio::time::timeout_at(deadline.instant(), answer).await.map_err(late)?;
+            sent.set(sent.get() + 1);
+            let next = (sent.get() < pages).then(String::new);
+            Ok(KeysPage { keys: vec![KeySummary::default(); keys], next })
+        };
+        let listed = all_pages("c".into(), page, Deadline::after(Duration::from_secs(10))).await;
+        (listed.map(|keys| keys.len()), begun.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_list_gets_time_and_an_endless_one_does_not() {
+        assert_eq!(list(100, 1000).await.0.unwrap(), 100_000);
+        let (endless, time) = list(u32::MAX, 1).await;
+        assert!(endless.is_err() && time < Duration::from_secs(11), "{time:?}");
+    }
 }

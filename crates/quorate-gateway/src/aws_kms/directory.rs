@@ -213,29 +213,7 @@ impl Directory {
         count: usize,
         is_wanted: &(dyn Fn(&KeySummary) -> bool + Sync),
     ) -> Result<Vec<KeySummary>, Failure> {
-        // A cursor excludes its own name, so the list begins just before `from`.
-        let mut after = from.to_owned();
-        if let Some(last) = after.pop() {
-            after.push(char::from((last as u8).saturating_sub(1)));
-            after.push_str(&END.repeat(KeyName::MAX.saturating_sub(after.len())));
-        }
-        let (mut keys, mut read) = (Vec::new(), 0);
-        while read <= MAX_LISTED {
-            let page = self.backend.client().list_keys_after(&after).await?;
-            // Empty pages count too, which ends a list that a liar never finishes.
-            read += page.keys.len().max(100);
-            let is_in_range = |key: &KeySummary| (from..to).contains(&key.name.as_str());
-            keys.extend(page.keys.into_iter().filter(|key| is_in_range(key) && is_wanted(key)));
-            match page.next {
-                Some(next) if keys.len() < count && next.as_str() < to => after = next,
-                _ => {
-                    keys.truncate(count);
-                    return Ok(keys);
-                }
-            }
-        }
-        let text = format!("one call reads at most {MAX_LISTED} keys: name the key instead");
-        Err(Failure::new(FailureKind::TooLarge, text))
+        self.backend.keys_between(from, to, count, is_wanted).await
     }
 }
 

@@ -10,6 +10,7 @@
 mod disk;
 mod entry;
 mod freshness;
+mod listing;
 mod managed;
 mod news;
 mod refresh;

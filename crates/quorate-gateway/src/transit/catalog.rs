@@ -137,7 +137,12 @@ impl Catalog {
     pub(super) async fn list(&self, mount: &Mount) -> Result<BTreeSet<String>, Failure> {
         let mut names = BTreeSet::new();
         let mut newest = BTreeMap::new();
-        for key in self.backend.keys().await?.iter().filter(|key| key.is_created()) {
+        // Only the mount of `--mount` also has the operators' keys.
+        let keys = match self.prefix.as_deref().filter(|_| mount.path != self.home) {
+            Some(prefix) => self.backend.keys_below(&names::folder(prefix, mount)).await?,
+            None => self.backend.keys().await?,
+        };
+        for key in keys.iter().filter(|key| key.is_created()) {
             let Some(rest) = self.own_part(&key.name) else {
                 if mount.path == self.home && !key.is_destroyed() {
                     names.insert(key.name.clone());

@@ -221,11 +221,14 @@ pub(crate) async fn sign_veto(
     life: u32,
 ) -> Result<Outcome, Failure> {
     let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
-    let state = if life == 0 {
-        CoolingOff::default()
-    } else {
-        operator.cooling_off().await.unwrap_or_default()
-    };
+    let mut state = operator.cooling_off().await.unwrap_or_default();
+    if life == 0 {
+        for veto in std::mem::take(&mut state).vetoes.iter().filter(|veto| veto.order.is_none()) {
+            let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
+            eprintln!("warning: {text}; only that operator can end it");
+            strict::note(code::PENDING, &text);
+        }
+    }
     let schedules = Box::pin(veto_schedules(operator, &state, order.as_slice(), reason)).await;
     let mut outcome = check(operator, posted, order, &state, &[]).await?;
     for further in schedules {

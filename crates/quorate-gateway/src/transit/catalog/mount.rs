@@ -124,7 +124,7 @@ impl Catalog {
     /// one mistyped path must not destroy data. Returns the number of keys that are kept.
     pub(in crate::transit) async fn retire_keys(&self, mount: &Mount) -> Result<usize, Failure> {
         let mut live = Vec::new();
-        for key in self.backend.keys().await? {
+        for key in self.backend.keys_below(&names::folder(self.prefix()?, mount)).await? {
             let is_in_mount =
                 self.own_part(&key.name).and_then(|rest| names::split_key(rest, mount));
             if is_in_mount.is_some() && key.is_created() && key.deletion.is_none() {

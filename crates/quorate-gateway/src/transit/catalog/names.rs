@@ -20,13 +20,18 @@ pub(in crate::transit) fn check_prefix(prefix: &str) -> Result<(), &'static str>
     Err("--key-prefix must be the prefix of a mandate, which ends with / - . or _")
 }
 
+/// Returns what the names of all keys in this generation of a mount begin with.
+pub(super) fn folder(prefix: &str, mount: &Mount) -> String {
+    format!("{prefix}{}.{}/", mount.path, mount.generation)
+}
+
 pub(super) fn key(
     prefix: &str,
     mount: &Mount,
     name: &str,
     generation: u32,
 ) -> Result<String, Failure> {
-    let folder = format!("{prefix}{}.{}/", mount.path, mount.generation);
+    let folder = folder(prefix, mount);
     // Every generation, and its companion, must fit.
     let room = KeyName::MAX.saturating_sub(folder.len() + LONGEST_SUFFIX.len());
     let own_name = format!("{folder}{name}.{generation}");
