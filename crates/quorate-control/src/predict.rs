@@ -10,7 +10,7 @@ use crate::{
     decision::{Content, Decision, Stamp, Step},
     diff::{Change, Facts},
     plan::{Need, needs},
-    snapshot::{Proposal, Setting, Snapshot},
+    snapshot::{Proposal, Setting, Snapshot, Waiting},
 };
 use quorate_board::posting::hash_of;
 use quorate_types::{
@@ -139,6 +139,10 @@ impl Snapshot {
     /// Lets all that cools off take effect.
     pub fn pass_waits(&mut self) {
         let cooling: Vec<Decision> = self.cooling().cloned().collect();
+        // No effect depends on a waiting move. One by one, those of a drain would leave in quadratic time.
+        let is_move = |d: &Decision| d.order().is_some_and(|order| order.chain().is_some());
+        let stays = |w: &Waiting| !w.is_open() || !w.decision.as_ref().is_some_and(is_move);
+        self.waiting.iter_mut().for_each(|all| all.retain(stays));
         cooling.iter().for_each(|decision| self.enact(decision));
     }
 

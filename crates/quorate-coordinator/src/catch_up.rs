@@ -32,6 +32,8 @@ pub(crate) struct CatchUp {
     briefed: inheritance::Briefed,
     /// Nodes that wait for the next comparison of all epochs.
     unswept: Mutex<BTreeSet<NodeIndex>>,
+    /// The time at which each node last took a part of a long backlog.
+    advanced: Mutex<BTreeMap<NodeIndex, tokio::time::Instant>>,
     /// The summaries with which the last complete catch-up of each node began.
     compared: Mutex<BTreeMap<NodeIndex, Summaries>>,
     /// Nodes whose catch-up is running in a background task.
@@ -52,6 +54,7 @@ impl CatchUp {
             board,
             briefed: inheritance::Briefed::default(),
             unswept: Mutex::default(),
+            advanced: Mutex::default(),
             compared: Mutex::default(),
             catching_up: Mutex::default(),
         }

@@ -203,7 +203,8 @@ impl Executor {
             return false;
         }
         let before = order.order().predecessor;
-        delivery.failed.values().filter(|fault| fault.kind.is_decision()).all(must_wait)
+        let refusals = || delivery.failed.values().filter(|fault| fault.kind.is_decision());
+        (refusals().all(must_wait) && 2 * refusals().count() > delivery.asked())
             || (before != Hash::default()
                 && self.orders.page(&self.nodes.all(), &before, deadline).await.is_none())
     }

@@ -6,15 +6,24 @@
 
 use super::CatchUp;
 use crate::{order::chains::read, timing};
+use futures_util::future::join_all;
+use quorate_host::sync::lock;
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, array32, bounded,
     v1::{FollowChainRequest, FollowChainResponse, ReadChainRequest, chains_client::ChainsClient},
 };
-use quorate_types::{ChainId, Hash, NodeIndex, VerifiedOrder, fork::fallen};
+use quorate_types::{ChainId, Hash, KeyName, NodeIndex, VerifiedOrder, fork::fallen};
 use std::collections::BTreeSet;
+use tokio::time::Instant;
 
 /// The most pages of one chain, which is as many as a node remembers.
 const MAX_PAGES: usize = 4096;
+
+/// The orders of a backlog for which the peers' word is fetched together.
+pub(super) const PART: usize = 256;
+
+/// The most keys whose orders are delivered concurrently. A node admits 32 calls about orders.
+const AT_ONCE: usize = 16;
 
 /// The result of delivering the orders that a node lacked.
 #[derive(Debug, Default)]
@@ -96,19 +105,34 @@ impl CatchUp {
     ) -> Result<Brought, Fault> {
         // Only the newest order of each chain is needed, since it brings its predecessors along.
         let mut left: Vec<_> = newest(orders).into_iter().map(|o| (o, String::new())).collect();
-        let hashes: Vec<Hash> = left.iter().map(|(order, _)| order.hash()).collect();
-        self.nodes.vouch(node, &hashes, deadline).await;
-        let mut delivery = Brought::default();
+        let (mut delivery, mut is_first) = (Brought::default(), true);
         // The two chains of a key depend on each other, so progress in one can unblock the other.
         loop {
             let mut applied = 0;
             let mut refused = Vec::new();
-            for (order, _) in left {
-                let (count, refusal) = self.bring_chain(node, &order.hash(), deadline).await?;
-                applied += count;
-                refused.extend(refusal.map(|reason| (order, reason)));
+            // A backlog can outlast the deadline, so nothing is prepared for more than its next part.
+            for part in left.chunks(PART) {
+                if is_first {
+                    let hashes = Vec::from_iter(part.iter().map(|(order, _)| order.hash()));
+                    self.nodes.vouch(node, &hashes, deadline).await;
+                }
+                for orders in independent(part, |(order, _)| order.order().action.key().cloned()) {
+                    if deadline.remaining().is_zero() {
+                        return Err(Fault::unavailable("the time for the catch-up is over"));
+                    }
+                    let hashes = Vec::from_iter(orders.iter().map(|(order, _)| order.hash()));
+                    let calls = hashes.iter().map(|hash| self.bring_chain(node, hash, deadline));
+                    for ((order, _), result) in
+                        orders.iter().zip(join_all(Vec::from_iter(calls)).await)
+                    {
+                        let (count, refusal) = result?;
+                        applied += count;
+                        refused.extend(refusal.map(|reason| (order.clone(), reason)));
+                    }
+                    self.note_progress(node, applied);
+                }
             }
-            delivery.applied += applied;
+            (delivery.applied, is_first) = (delivery.applied + applied, false);
             if applied == 0 || refused.is_empty() {
                 delivery.refused = refused;
                 return Ok(delivery);
@@ -116,6 +140,13 @@ impl CatchUp {
             // A node takes the ancestors of a value newest first, each named by the one before.
             refused.reverse();
             left = refused;
+        }
+    }
+
+    /// Notes that a node is working off a backlog, once one delivery has brought it a part of that.
+    pub(super) fn note_progress(&self, node: NodeIndex, applied: u64) {
+        if applied >= PART as u64 {
+            lock(&self.advanced).insert(node, Instant::now());
         }
     }
 
@@ -176,6 +207,20 @@ impl CatchUp {
     }
 }
 
+/// Splits orders into runs that a node can take concurrently, because each is about another key.
+pub(super) fn independent<T>(orders: &[T], key: impl Fn(&T) -> Option<KeyName>) -> Vec<&[T]> {
+    let (mut runs, mut rest) = (Vec::new(), orders);
+    while !rest.is_empty() {
+        let mut keys = BTreeSet::new();
+        let distinct = rest.iter().take(AT_ONCE).map_while(&key);
+        let length = distinct.take_while(|key| keys.insert(key.clone())).count();
+        let (run, later) = rest.split_at(length.max(1));
+        runs.push(run);
+        rest = later;
+    }
+    runs
+}
+
 /// Returns a command that adds an order to the chain. A new order vouches for all its predecessors,
 /// so the node then accepts them.
 fn remedy(chain: &ChainId, node: NodeIndex) -> String {
@@ -210,4 +255,16 @@ fn newest(orders: Vec<VerifiedOrder>) -> Vec<VerifiedOrder> {
             && chain.is_none_or(|chain| !followed.contains(&(chain, order.hash())))
     };
     orders.into_iter().filter(is_newest).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orders_about_one_key_or_about_none_keep_their_sequence() {
+        let key = |name: &&str| name.parse().ok();
+        let runs = independent(&["a", "b", "a", "", "c", "d"], key);
+        assert_eq!(runs, [&["a", "b"][..], &["a"], &[""], &["c", "d"]]);
+    }
 }

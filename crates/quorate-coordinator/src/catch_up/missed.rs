@@ -1,11 +1,15 @@
 //! Brings a node the orders that it has missed, with the rosters that they were made under.
 
-use super::CatchUp;
+use super::{
+    CatchUp,
+    chains::{PART, independent},
+};
 use crate::{
     key::state::drop_superseded,
     nodes::{authority::parse_order, summaries::Summaries},
     order::gather::Gathered,
 };
+use futures_util::future::join_all;
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{SubmitOrderRequest, orders_client::OrdersClient},
@@ -57,7 +61,6 @@ impl CatchUp {
             true => Gathered::default(),
             false => self.orders.gather_missed(node, deadline).await?,
         };
-        let only = [node];
         let versions = self.nodes.learn_rosters(deadline).await;
         self.nodes.bring_seal(&self.nodes.pool, node, deadline).await;
         // A node that still lacks the newest roster would take what former operators have signed.
@@ -86,7 +89,8 @@ impl CatchUp {
             let (chained, unchained): (Vec<_>, Vec<_>) =
                 orders.into_iter().partition(|bytes| is_chained(bytes));
             any_applied = self.bring_refused(node, &chained, deadline).await?;
-            orders = unchained;
+            let (applied, left) = self.bring_backlog(node, &unchained, deadline).await?;
+            (any_applied, refused, orders) = (any_applied || applied > 0, left, Vec::new());
         }
         for order in orders {
             let needed = roster_version(&order);
@@ -96,18 +100,9 @@ impl CatchUp {
                     .bring_rosters(&self.nodes.pool, node, version, needed, deadline)
                     .await;
             }
-            let delivery = self.nodes.pool.ask_all(&only, deadline, |_, channel| {
-                let order = order.clone();
-                async move { bring(channel, order, deadline).await }
-            });
-            let delivery = delivery.await;
-            // An outage ends the round, but the refusal of one order does not.
-            if delivery.failures.iter().any(|(_, f)| !f.kind.is_decision()) {
-                return None;
-            }
-            any_applied |= !delivery.answers.is_empty();
-            if delivery.answers.is_empty() {
-                refused.push(order);
+            match self.offer(node, &order, deadline).await? {
+                true => any_applied = true,
+                false => refused.push(order),
             }
         }
         // The loop has brought only the rosters that some missed order names.
@@ -120,6 +115,44 @@ impl CatchUp {
         }
         // Without progress, another round would gather the same orders again.
         Some((cut || is_late) && any_applied)
+    }
+
+    /// Brings many orders outside chains to a node that has all rosters. Returns the number that it has
+    /// applied, and those that it refuses. It works in parts, or the refusals of old orders alone could
+    /// use up the time of every round.
+    async fn bring_backlog(
+        &self,
+        node: NodeIndex,
+        orders: &[Vec<u8>],
+        deadline: Deadline,
+    ) -> Option<(u64, Vec<Vec<u8>>)> {
+        let (mut applied, mut refused, mut tried) = (0, Vec::new(), 0);
+        for run in independent(orders, |bytes| parse_order(bytes)?.action.key().cloned()) {
+            let offers = Vec::from_iter(run.iter().map(|order| self.offer(node, order, deadline)));
+            for (order, is_taken) in run.iter().zip(join_all(offers).await) {
+                match is_taken? {
+                    true => applied += 1,
+                    false => refused.push(order.clone()),
+                }
+            }
+            if refused.len() >= tried + PART {
+                let part = self.nodes.verified_orders(&refused.split_off(tried), usize::MAX);
+                let brought = self.bring_chains(node, part, deadline).await.ok()?;
+                refused.extend(brought.refused.iter().map(|(order, _)| order.signed().to_bytes()));
+                (applied, tried) = (applied + brought.applied, refused.len());
+            }
+            self.note_progress(node, applied);
+        }
+        Some((applied, refused))
+    }
+
+    /// Returns whether a node takes an order; `None` after an outage, which ends the round.
+    async fn offer(&self, node: NodeIndex, order: &[u8], deadline: Deadline) -> Option<bool> {
+        let only = [node];
+        let call = |_, channel| bring(channel, order.to_vec(), deadline);
+        let delivery = self.nodes.pool.ask_all(&only, deadline, call).await;
+        let has_decided = delivery.failures.iter().all(|(_, fault)| fault.kind.is_decision());
+        has_decided.then_some(!delivery.answers.is_empty())
     }
 }
 

@@ -45,8 +45,11 @@ impl Visit {
         Findings { used, held_since, fruitless: last.fruitless.saturating_add(1), ..last.clone() }
     }
 
-    /// Returns `since` while another catch-up is worth a longer quarantine.
+    /// Returns `since` while another catch-up is worth a longer quarantine. The time begins again
+    /// whenever the node takes a part of a long backlog.
     fn hold(&self, since: Instant) -> Option<Instant> {
+        let since =
+            lock(&self.catch_up.advanced).get(&self.node).map_or(since, |at| since.max(*at));
         // No catch-up crosses a fork of rosters, which only operators can resolve.
         if since.elapsed() < timing::MAX_QUARANTINE_HOLD
             && !self.catch_up.nodes.is_forked(self.node)
