@@ -5,7 +5,7 @@ use crate::{
     recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, file, wipe_servers},
     renewal::{administer, prepare},
 };
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
 use std::{
     collections::BTreeMap,
     fs,
@@ -73,14 +73,17 @@ fn peaks(stopped: &mpsc::Receiver<()>) -> BTreeMap<String, u64> {
     let mut peaks = BTreeMap::<String, u64>::new();
     while stopped.recv_timeout(Duration::from_millis(100)) == Err(RecvTimeoutError::Timeout) {
         for process in fs::read_dir("/proc").unwrap().flatten() {
+            let exe = fs::read_link(process.path().join("exe")).unwrap_or_default();
+            if exe.parent() != binary("quorate").parent() {
+                continue;
+            }
             let read = |name| fs::read_to_string(process.path().join(name)).unwrap_or_default();
             let line = read("cmdline");
             let mut words = line.split('\0');
             let program = words.next().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-            if !program.starts_with("quorate") {
-                continue;
-            }
-            let is_command = |word: &&str| word.starts_with(char::is_alphabetic) && *word != "json";
+            let is_command = |word: &&str| {
+                !["", "json"].contains(word) && word.bytes().all(|b| b.is_ascii_lowercase())
+            };
             let words =
                 Vec::from_iter([program].into_iter().chain(words.filter(is_command).take(2)));
             let status = read("status");
