@@ -6,7 +6,7 @@ use quorate_board::{
 };
 use quorate_types::{Hash, Millis, NodeIndex, Order};
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
 /// An order, roster or rule that has to wait.
 #[derive(Clone, Debug)]
@@ -46,4 +46,17 @@ impl Waiting {
 
 /// What cooled off when the first order of a batch had to, and what the batch has announced since. A
 /// reading of everything for each order would make the cost of a drain quadratic.
-pub(crate) type Announced = Mutex<Option<Vec<Waiting>>>;
+#[derive(Debug)]
+pub(crate) struct Announced {
+    pub(crate) orders: Mutex<Option<Vec<Waiting>>>,
+    /// A node stores one posting at a time, so on a busy machine a longer queue would time out.
+    pub(crate) turns: Semaphore,
+}
+
+impl Default for Announced {
+    fn default() -> Self {
+        Self { orders: Mutex::default(), turns: Semaphore::new(POSTS_AT_ONCE) }
+    }
+}
+
+const POSTS_AT_ONCE: usize = 12;

@@ -1,7 +1,7 @@
 //! Removes the finished announcements of a large drain.
 //!
-//! Each commit of a section removes what has become pointless. Among thousands of announcements, that
-//! search would make a drain's cost quadratic, so it runs here.
+//! Each commit of a section removes what has become pointless. For each move, or among thousands of
+//! announcements, that search would make a drain's cost quadratic, so it runs here.
 
 use super::{
     cooling::KEPT,

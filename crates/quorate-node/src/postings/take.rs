@@ -77,7 +77,7 @@ pub(super) fn take(
         rest.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
     }
     let is_news = known.is_none_or(|known| known.confirmed != held.confirmed);
-    let tidies = is_full || !sweep::is_crowded(section, &sheet);
+    let tidies = is_full || !(held.posting.is_move() || sweep::is_crowded(section, &sheet));
     store(core, &sheet, held, is_news, tidies.then_some(now))
 }
 

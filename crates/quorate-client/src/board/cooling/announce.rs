@@ -98,6 +98,7 @@ impl Operator {
     ) -> Result<Error, Error> {
         let (cluster, clock) = (self.cluster(), &self.client().0.clock);
         let hash = announced.subject(cluster.fingerprint());
+        let _turn = batch.turns.acquire().await;
         let known = self.announcement(&self.orders_of(batch).await?, &hash).cloned();
         let signed = self.posting(known.as_ref(), announced, expires_at).await?;
         // A node that holds the posting answers as it did the first time.
@@ -136,7 +137,7 @@ impl Operator {
         &self,
         batch: &'a Announced,
     ) -> Result<MappedMutexGuard<'a, Vec<Waiting>>, Error> {
-        let mut orders = batch.lock().await;
+        let mut orders = batch.orders.lock().await;
         if orders.is_none() {
             *orders = Some(Box::pin(self.cooling_off()).await?.orders);
         }
