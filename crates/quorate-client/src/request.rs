@@ -145,7 +145,9 @@ impl Client {
     pub(crate) async fn work<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
         // People take their time, so the wait for them holds no place in the queue.
         let approved = match &self.2 {
-            Approving::Asks(ask) => Some(Box::pin(self.approved(ask, key, work)).await?),
+            Approving::Asks(ask) => {
+                Some(Box::pin(self.approved(ask, &self.0.in_newest_epoch(key), work)).await?)
+            }
             _ => None,
         };
         // The running calls may spend their time limit at each coordinator before they make room.
@@ -169,6 +171,7 @@ impl Client {
 
     /// Performs `work` like [`Client::work`], without waiting in the client's queue.
     pub(crate) async fn work_now<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
+        let key = &self.0.in_newest_epoch(key);
         let (known, began) = (self.cluster(), tokio::time::Instant::now());
         let result = match self.work_through_any(key, work).await {
             // A search would delay the refusal, and add connections to the overload.

@@ -55,6 +55,16 @@ impl Inner {
         self.fetch_key(name, Some(version), false).await
     }
 
+    /// Returns the key in the newest epoch that the client has verified. Callers may keep a [`Key`]
+    /// over many reshares.
+    pub(crate) fn in_newest_epoch(&self, key: &Key) -> Key {
+        let newer = self.trusted.cached(key.name(), key.version()).filter(|known| {
+            // A reshare never changes the public key, so another one is not the same key.
+            known.public().epoch > key.public().epoch && known.public_key() == key.public_key()
+        });
+        newer.unwrap_or_else(|| key.clone())
+    }
+
     /// Fetches a key again after its shares have moved, bypassing all caches.
     pub(crate) async fn moved_key(
         &self,

@@ -97,8 +97,10 @@ pub(crate) const DEFAULT_REFRESH_MS: u64 = 5000;
 pub(crate) const STALE_AFTER: Duration = Duration::from_secs(30);
 /// With longer pauses between refreshes, that time is this many of them.
 pub(crate) const STALE_PAUSES: u32 = 6;
-/// The longest pause between two reviews of the cached keys, which read memory only.
+/// The longest pause between two reviews of up to 5,000 cached keys, which read memory only.
 pub(crate) const REVIEW_PAUSE: Duration = Duration::from_secs(1);
+/// The shortest such pause for each cached key. Callers wait while the cache is reviewed.
+pub(crate) const REVIEW_PAUSE_PER_KEY: Duration = Duration::from_micros(200);
 /// The longest pause between lookups of a change that too few nodes claim.
 pub(crate) const LONGEST_NEWS_RETRY: Duration = Duration::from_secs(3600);
 /// In a fuller cache, a key that nobody has used for this long is dropped.

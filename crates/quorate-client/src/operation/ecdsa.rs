@@ -120,8 +120,7 @@ impl Client {
             // An approval names exact items, and it is not known beforehand how many will fit.
             let rest = if matches!(self.2, Approving::Asks(_)) { &rest[..1] } else { rest };
             let job = Job { goal: Goal::Sign(rest), context };
-            let done =
-                self.work(&self.in_newest_epoch(key), &job).await.map_err(Failed::into_error)?;
+            let done = self.work(key, &job).await.map_err(Failed::into_error)?;
             signatures.extend(done.signatures);
             report.merge(done.report);
         }
@@ -199,7 +198,7 @@ impl Client {
     }
 
     fn presignatures(&self, key: &Key) -> usize {
-        self.0.stocks.for_key(key).available(self.in_newest_epoch(key).public().epoch)
+        self.0.stocks.for_key(key).available(self.0.in_newest_epoch(key).public().epoch)
     }
 
     /// Adds `lacking` presignatures to the stock. They are counted only once, or concurrent
@@ -213,7 +212,7 @@ impl Client {
         while lacking > 0 {
             let job = Job { goal: Goal::Presign(lacking), context };
             // In the queue this request would wait behind the signatures that it is for.
-            let done = self.work_now(&self.in_newest_epoch(key), &job).await;
+            let done = self.work_now(key, &job).await;
             lacking -= done.map_err(Failed::into_error)?.handles.len();
         }
         Ok(())
@@ -235,15 +234,5 @@ impl Client {
             // Naming the guard moves it into the task, which holds it until the refill ends.
             drop(refill);
         });
-    }
-
-    /// Returns the key in the newest epoch that the client has verified. Callers may keep a [`Key`]
-    /// over many reshares.
-    pub(super) fn in_newest_epoch(&self, key: &Key) -> Key {
-        let newer = self.0.trusted.cached(key.name(), key.version()).filter(|known| {
-            // A reshare never changes the public key, so another one is not the same key.
-            known.public().epoch > key.public().epoch && known.public_key() == key.public_key()
-        });
-        newer.unwrap_or_else(|| key.clone())
     }
 }

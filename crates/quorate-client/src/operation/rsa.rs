@@ -107,10 +107,8 @@ impl Client {
         let most = max_items(&public, matches!(self.2, Approving::Asks(_)));
         for items in items.chunks(most) {
             let signing = Roots { public: &public, items, context };
-            let (batch_signatures, batch_report) = self
-                .work(&self.in_newest_epoch(key), &signing)
-                .await
-                .map_err(Failed::into_error)?;
+            let (batch_signatures, batch_report) =
+                self.work(key, &signing).await.map_err(Failed::into_error)?;
             signatures.extend(batch_signatures);
             report.merge(batch_report);
         }

@@ -145,6 +145,8 @@ impl Client {
         messages: &[&[u8]],
         context: &EncryptionContext,
     ) -> Result<(Vec<Signature>, Report), Error> {
+        // Nonces are stocked for an epoch.
+        let key = &self.0.in_newest_epoch(key);
         let mut signatures = Vec::with_capacity(messages.len());
         let mut report = Report::default();
         // Items contain their messages, so the longest one decides the size of a batch.

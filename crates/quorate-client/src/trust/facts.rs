@@ -65,6 +65,20 @@ impl Client {
     pub async fn state_for_use(&self, name: &str) -> Result<SetKeyState, Error> {
         Ok(self.0.orders_for_use(&key_name(name)?, false).await?.0)
     }
+
+    /// Returns the same version of a key in a later epoch. It asks the nodes unless a request has
+    /// already led to `epoch`, and the answer may be older than that. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Client::key_version`].
+    #[doc(hidden)]
+    pub async fn follow_epoch(&self, key: &Key, epoch: u64) -> Result<Key, Error> {
+        match self.0.in_newest_epoch(key) {
+            known if known.public().epoch.number >= epoch => Ok(known),
+            // A coordinator's cache may lack a move that another one has conducted.
+            _ => self.0.fresh_version(key.name(), key.version()).await,
+        }
+    }
 }
 
 impl Inner {

@@ -142,6 +142,22 @@ async fn moved_shares_are_followed_within_one_call() {
     assert_eq!(report.epoch.unwrap().number, 1025);
 }
 
+#[tokio::test]
+async fn kept_key_follows_moved_shares_only_once() {
+    let (fake, coordinator, client) = client();
+    let key = client.key("release").await.unwrap();
+    (1..=5).for_each(|node| fake.behave(node, Behaviour::NextEpoch));
+    *coordinator.newest.lock().unwrap() = Some(fake.keys[3].record(1).to_bytes());
+    let lookups = || coordinator.keys_asked.load(Ordering::Relaxed);
+    let before = lookups();
+    for _ in 0..3 {
+        let (_, report) = client.sign_with_report(&key, &[MESSAGE], &context()).await.unwrap();
+        assert_eq!((report.epoch.unwrap().number, lookups()), (1025, before + 1));
+    }
+    let followed = client.follow_epoch(&key, 1025).await.unwrap();
+    assert_eq!((followed.public().epoch.number, lookups()), (1025, before + 1));
+}
+
 /// The client signs the items, so a coordinator cannot show nodes different messages or sets. A
 /// replay of earlier answers is detected too.
 #[tokio::test]

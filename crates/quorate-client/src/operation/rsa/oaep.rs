@@ -54,8 +54,7 @@ impl Client {
         let public = key.oaep_public_key()?;
         let items = [Ciphertext::new(&public, ciphertext).map_err(CiphertextError::from)?];
         let work = Roots { public: &public, items: &items, context };
-        let (mut roots, report) =
-            self.work(&self.in_newest_epoch(key), &work).await.map_err(Failed::into_error)?;
+        let (mut roots, report) = self.work(key, &work).await.map_err(Failed::into_error)?;
         let root = roots.pop().ok_or_else(|| Error::internal("the ciphertext has no root"))?;
         // The nodes are done before the padding is read, so none learns the verdict.
         Ok((oaep.unpad(root).map_err(CiphertextError::from)?, report))

@@ -1,7 +1,10 @@
 //! One key in the cache.
 
 use super::freshness::{Cached, Feeds, Freshness, State, Verdict};
-use crate::base::{Failure, FailureKind};
+use crate::{
+    base::{Failure, FailureKind},
+    timing::GRANT_CHECK,
+};
 use quorate_client::{
     Cluster, Key, KeyName, KeyVersion, Millis, NodeIndex,
     news::Mark,
@@ -105,7 +108,16 @@ impl CachedKey {
 
     pub(super) fn review(&mut self, name: &str, cluster: &Cluster, feeds: &Feeds, pause: Duration) {
         let cached = describe(&self.newest, self.state.as_ref(), name, cluster);
-        self.freshness.review(&cached, feeds, pause, Instant::now());
+        let now = Instant::now();
+        self.freshness.review(&cached, feeds, pause, now);
+        if self.freshness.verdict == Verdict::Polled {
+            self.grant_due.get_or_insert(self.grant_checked.map_or(now, |at| at + GRANT_CHECK));
+        }
+    }
+
+    /// Returns the epoch to which the shares have moved, if nothing else has changed.
+    pub(super) fn later_epoch(&self, name: &str, cluster: &Cluster) -> Option<u64> {
+        self.freshness.later_epoch(&describe(&self.newest, self.state.as_ref(), name, cluster))
     }
 
     /// Returns whether `t` members sign something that the entry lacks.

@@ -120,8 +120,13 @@ impl Cached<'_> {
 
     /// Like [`Self::lags`], also for something older. Operators can void versions and revisions.
     fn differs(&self, mark: &Mark) -> bool {
+        self.lags(mark) || self.contradicts(mark)
+    }
+
+    /// Like [`Self::differs`], whatever the epoch.
+    fn contradicts(&self, mark: &Mark) -> bool {
         let is_other = matches!(self.state, State::Known(rank) if rank != mark.state);
-        self.lags(mark) || mark.version != self.version || (is_other && self.alias_of.is_none())
+        self.misses(mark) || mark.version != self.version || (is_other && self.alias_of.is_none())
     }
 }
 
@@ -184,6 +189,16 @@ impl Freshness {
         self.count(|mark| cached.misses(mark)) >= cached.threshold
     }
 
+    /// Returns the latest epoch that a member signs, if the entry is confirmed and lacks nothing else.
+    pub(super) fn later_epoch(&self, cached: &Cached<'_>) -> Option<u64> {
+        let agrees = self.verdict == Verdict::Current
+            && !self.is_disputed()
+            && self.elsewhere <= cached.version
+            && self.count(|mark| cached.contradicts(mark)) == 0;
+        let latest = self.reports.values().map(|report| report.mark.epoch).max()?;
+        (agrees && latest > cached.epoch).then_some(latest)
+    }
+
     /// Returns a value by which the most urgent lookup sorts first.
     pub(super) fn turn(&self) -> (bool, Instant) {
         (!self.is_outdated(), self.looked_up)
@@ -198,6 +213,11 @@ impl Freshness {
         if matches!(self.dispute, Dispute::Open(since) if since <= begun) {
             self.dispute = Dispute::Tried;
         }
+        self.end_move(now);
+    }
+
+    /// Notes the end of a lookup that has asked only for an epoch, and so settles no dispute.
+    pub(super) fn end_move(&mut self, now: Instant) {
         (self.looked_up, self.lookups) = (now, self.lookups.saturating_add(1));
         self.is_due = self.has_news || self.is_outdated();
     }

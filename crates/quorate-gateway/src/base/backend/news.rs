@@ -26,7 +26,9 @@ use tokio::{
 #[derive(Default)]
 pub(super) struct News {
     pub(super) feeds: Mutex<Feeds>,
-    /// Woken when the cache needs a review.
+    /// The cached keys whose new marks await a review.
+    pub(super) marked: Mutex<BTreeSet<KeyName>>,
+    /// Woken when there are such keys.
     pub(super) heard: Notify,
     /// Signalled when any key of the gateway may have changed, cached or not.
     changes: watch::Sender<()>,
@@ -122,10 +124,13 @@ impl Follower {
         let cluster = self.backend.client.cluster();
         let cache = self.backend.cache();
         let unfollowed = cache.iter().filter(|(_, cached)| {
-            let member = cached.newest.public().committee.member(self.node);
-            match member.filter(|member| cluster.names(member.index, &member.identity)) {
-                Some(_) => !cached.freshness.is_followed(self.node, &feed),
-                None => !self.has_compared,
+            let is_member = || {
+                let member = cached.newest.public().committee.member(self.node);
+                member.is_some_and(|member| cluster.names(member.index, &member.identity))
+            };
+            match cached.freshness.is_followed(self.node, &feed) {
+                true => !self.has_compared && !is_member(),
+                false => !self.has_compared || is_member(),
             }
         });
         unfollowed.filter_map(|(name, _)| name.parse().ok()).collect()
@@ -134,12 +139,12 @@ impl Follower {
     fn note(&self, names: Vec<KeyName>, answer: Answer, asked: Instant) {
         let Answer { coverage, changed, named, .. } = answer;
         let has_changes = coverage == Coverage::Broken || !changed.is_empty();
-        let has_marks = !changed.is_empty() || !named.is_empty();
-        let cluster = self.backend.client.cluster();
+        let (cluster, mut marked) = (self.backend.client.cluster(), Vec::new());
         let mut cache = self.backend.cache();
         for (name, mark) in changed.into_iter().chain(names.into_iter().zip(named)) {
             if let Some(cached) = cache.get_mut(name.as_str()) {
                 cached.note(name.as_str(), &cluster, self.node, mark, asked);
+                marked.push(name);
             }
         }
         drop(cache);
@@ -152,7 +157,8 @@ impl Follower {
         if has_changes {
             self.backend.news.changes.send_replace(());
         }
-        if has_marks {
+        if !marked.is_empty() {
+            sync::lock(&self.backend.news.marked).extend(marked);
             self.backend.news.heard.notify_one();
         }
     }

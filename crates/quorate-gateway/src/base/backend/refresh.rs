@@ -7,19 +7,16 @@ use super::{
 };
 use crate::{
     base::{Failure, FailureKind, grant},
-    timing::{GRANT_CHECK, KEY_IDLE, REVIEW_PAUSE},
+    timing::{GRANT_CHECK, KEY_IDLE, REVIEW_PAUSE, REVIEW_PAUSE_PER_KEY},
 };
 use quorate_client::Key;
 use quorate_host::sync;
 use std::{
+    pin::pin,
     sync::atomic::Ordering,
     time::{Duration, Instant},
 };
-use tokio::{
-    sync::Notify,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 /// The numbers of cached keys that the nodes do not confirm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,7 +47,16 @@ impl Backend {
         let reviews = async {
             let mut last = Unconfirmed::default();
             loop {
-                let _ = timeout(pause.min(REVIEW_PAUSE), self.news.heard.notified()).await;
+                let keys = u32::try_from(self.cache().len()).unwrap_or(u32::MAX);
+                let mut next =
+                    pin!(sleep(pause.min(REVIEW_PAUSE).max(keys * REVIEW_PAUSE_PER_KEY)));
+                loop {
+                    tokio::select! {
+                        () = &mut next => break,
+                        () = self.news.heard.notified() => self.review_marked(pause),
+                    }
+                    reviewed.notify_one();
+                }
                 self.review(pause);
                 reviewed.notify_one();
                 let counts = self.unconfirmed();
@@ -76,16 +82,24 @@ impl Backend {
         tokio::join!(self.follow_nodes(pause), reviews, lookups, warnings);
     }
 
+    /// Reviews the keys for which marks have arrived, so that a change need not wait for the others.
+    fn review_marked(&self, pause: Duration) {
+        let names = std::mem::take(&mut *sync::lock(&self.news.marked));
+        let (cluster, feeds) = (self.client.cluster(), sync::lock(&self.news.feeds).clone());
+        let mut cache = self.cache();
+        for name in names {
+            if let Some(cached) = cache.get_mut(name.as_str()) {
+                cached.review(name.as_str(), &cluster, &feeds, pause);
+            }
+        }
+    }
+
     fn review(&self, pause: Duration) {
         let (cluster, feeds) = (self.client.cluster(), sync::lock(&self.news.feeds).clone());
         let mut cache = self.cache();
         let is_full = cache.len() > WARM_KEYS;
         cache.retain(|name, cached| {
             cached.review(name, &cluster, &feeds, pause);
-            if cached.freshness.verdict == Verdict::Polled {
-                let next = cached.grant_checked.map_or_else(Instant::now, |at| at + GRANT_CHECK);
-                cached.grant_due.get_or_insert(next);
-            }
             let is_idle = cached.last_used.elapsed() >= KEY_IDLE;
             match cached.is_refused {
                 // A disputed key stays, or a coordinator could begin its time anew with a refusal.
@@ -154,9 +168,31 @@ impl Backend {
 
     async fn refresh_entry(self, name: String) {
         let is_due = self.cache().get(&name).is_some_and(|cached| cached.freshness.is_due);
-        if !is_due || self.clone().refresh_key(name.clone()).await.is_ok() {
+        if !is_due
+            || self.follow_epoch(&name).await.is_some()
+            || self.clone().refresh_key(name.clone()).await.is_ok()
+        {
             self.refresh_grant(&name).await;
         }
+    }
+
+    /// Follows a key whose shares have merely moved, without asking for its newest version and its
+    /// state. Returns `None` if the key needs a whole lookup.
+    async fn follow_epoch(&self, name: &str) -> Option<()> {
+        let cluster = self.client.cluster();
+        let (key, epoch) = self.cache().get_mut(name).and_then(|cached| {
+            let epoch = cached.later_epoch(name, &cluster)?;
+            cached.freshness.begin_lookup();
+            Some((cached.newest.clone(), epoch))
+        })?;
+        let moved = self.client.follow_epoch(&key, epoch).await.ok();
+        let moved = moved.filter(|moved| moved.public().epoch > key.public().epoch)?;
+        let mut cache = self.cache();
+        // A caller's lookup may have brought a later epoch, another version, or another key for an alias.
+        let cached = cache.get_mut(name).filter(|cached| cached.newest.public() == key.public())?;
+        cached.replace(moved);
+        cached.freshness.end_move(Instant::now());
+        Some(())
     }
 
     /// Looks a cached key up again, with its state if that is in use. An outage leaves both as they are.

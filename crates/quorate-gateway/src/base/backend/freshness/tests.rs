@@ -108,6 +108,25 @@ fn signed_change_outdates_the_cache_until_looked_up() {
 }
 
 #[test]
+fn only_a_confirmed_key_with_no_other_change_follows_its_epoch_alone() {
+    let moved = Mark { epoch: 2, ..mark(1) };
+    let mut scene = Scene::new();
+    assert_eq!(scene.freshness.later_epoch(&scene.cached), None);
+    scene.sign(&[1, 2, 3], &moved);
+    assert_eq!(scene.freshness.later_epoch(&scene.cached), Some(2));
+    scene.pass(6, &[1, 2]);
+    assert_eq!(scene.freshness.later_epoch(&scene.cached), None);
+
+    let ungranted = Mark { is_own: false, ..mark(1) };
+    for change in [mark(0), mark(2), ungranted, Mark { version: 2, ..mark(1) }] {
+        let mut scene = Scene::new();
+        scene.sign(&[1, 2, 3], &moved);
+        scene.sign(&[4], &change);
+        assert_eq!(scene.freshness.later_epoch(&scene.cached), None, "{change:?}");
+    }
+}
+
+#[test]
 fn withheld_change_shows_despite_two_liars() {
     let mut scene = Scene::new();
     scene.sign(&[1, 2, 3], &mark(2));
