@@ -28,7 +28,7 @@ use std::{
 };
 
 /// The most bytes in a room. Larger recoveries pass their files by hand.
-pub const MAX_ROOM: usize = 256 << 20;
+pub const MAX_ROOM: usize = quorate_types::invitation::MAX_RELAYED;
 /// The most letters in a room.
 pub const MAX_LETTERS: usize = 4096;
 /// The bytes of a letter that one call carries.

@@ -6,7 +6,9 @@ use crate::{
     diagnostic::{Diagnostic, Field, Severity},
     snapshot::Snapshot,
 };
-use quorate_types::{authority::policy::MAX_REVOKED, order::MAX_VERSIONS, roster::MAX_CHAIN};
+use quorate_types::{
+    authority::policy::MAX_REVOKED, invitation::MAX_RELAYED, order::MAX_VERSIONS, roster::MAX_CHAIN,
+};
 use std::collections::BTreeSet;
 
 /// Reports each limit of which more than half is used. The last tenth of the cluster's is a warning.
@@ -30,5 +32,20 @@ pub(super) fn approaching(snapshot: &Snapshot, retired: &BTreeSet<&str>) -> Vec<
             && !retired.contains(name.as_str())
     });
     let old = about_keys(&codes::KEY_VERSIONS_LOW, old.map(|(name, _)| name));
-    near.chain(old.map(|found| found.with("limit", MAX_VERSIONS))).collect()
+    near.chain(old.map(|found| found.with("limit", MAX_VERSIONS))).chain(relay(snapshot)).collect()
 }
+
+/// Reports a recovery that would fill more than half of a relay. Each node offers the orders and records
+/// on its disk, the plan repeats them, and each renewal has added an order for each version.
+fn relay(snapshot: &Snapshot) -> Option<Diagnostic> {
+    let versions: usize = snapshot.keys.iter().flatten().map(|(_, key)| key.versions.len()).sum();
+    let each = VERSION_BYTES + RENEWAL_BYTES * snapshot.cluster.departed().len();
+    let size = versions.saturating_mul(each).saturating_mul(snapshot.roster.nodes.len() + 1);
+    let found = Diagnostic::new(&codes::RELAY_TOO_SMALL).with("count", versions);
+    (size > MAX_RELAYED / 2)
+        .then(|| found.with("size", size >> 20).with("limit", MAX_RELAYED >> 20))
+}
+
+/// What a key version adds to one file of a recovery, and what each renewal adds to that.
+const VERSION_BYTES: usize = 10 << 10;
+const RENEWAL_BYTES: usize = 5 << 10;

@@ -15,6 +15,9 @@ use quorate_crypto::{
 };
 use std::fmt;
 
+/// The most bytes that a relay holds for one meeting.
+pub const MAX_RELAYED: usize = 256 << 20;
+
 /// Lets one party leave its card at a relay. It admits nobody: only a confirmed [`code`] does.
 #[derive(Clone)]
 pub struct Invitation {

@@ -141,6 +141,10 @@ codes! {
         KEY_VERSIONS_LOW "key_versions_low" Notice Lasting
             "{@keys}: over half of the {limit} versions that a key can have are used"
             => Manual("rotate less often, or use another key for new data");
+        RELAY_TOO_SMALL "relay_too_small" Notice Lasting
+            "a recovery of the {count} key versions would pass an estimated {size} MiB between its \
+             parties, and the guided procedure relays at most {limit} MiB"
+            => Manual("rehearse the recovery with files: docs/recover/offline-recovery.md");
     }
     "seating" {
         SHARE_SLOTS_LOW "share_slots_low" Notice Lasting

@@ -62,6 +62,21 @@ fn limits_are_named_from_their_half_and_alarm_in_their_last_tenth() {
 }
 
 #[test]
+fn recovery_that_would_fill_half_of_the_relay_is_named() {
+    let mut snapshot = Reality::healthy().observe();
+    let key = snapshot.keys.as_ref().unwrap()[&key_name(0)].clone();
+    let mut with_keys = |count| {
+        let named = |at| (format!("tenant-{at}").parse().unwrap(), key.clone());
+        snapshot.keys = Ok((0..count).map(named).collect());
+        let mut found = doctor(&snapshot).findings;
+        found.retain(|finding| finding.code.subject == "limits");
+        Vec::from_iter(found.iter().map(|finding| (finding.code.name, finding.severity)))
+    };
+    assert_eq!(with_keys(1000), []);
+    assert_eq!(with_keys(4000), [("relay_too_small", Severity::Notice)]);
+}
+
+#[test]
 fn no_accepted_risk_hides_a_fork() {
     let everything = codes::catalogue().map(|entry| (entry.code.subject.into(), "any".into()));
     let snapshot = with_faults([Fault::Forked(key_name(0))]);
