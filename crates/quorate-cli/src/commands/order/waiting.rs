@@ -221,7 +221,11 @@ pub(crate) async fn sign_veto(
     life: u32,
 ) -> Result<Outcome, Failure> {
     let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
-    let mut state = operator.cooling_off().await.unwrap_or_default();
+    let read = operator.cooling_off().await;
+    if let (0, Err(error)) = (life, &read) {
+        eprintln!("warning: cannot tell whether other operators still veto everything: {error}");
+    }
+    let mut state = read.unwrap_or_default();
     if life == 0 {
         for veto in std::mem::take(&mut state).vetoes.iter().filter(|veto| veto.order.is_none()) {
             let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
