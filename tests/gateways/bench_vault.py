@@ -2,7 +2,8 @@
 
 Vault has raft storage and an audit file. Quorate has five nodes with a threshold of three, a coordinator and
 the gateway. All run on loopback without TLS to `wrk`. The two sides alternate, so that a drift of the machine
-affects both. `vault` (conda-forge) and `wrk` (Debian) must be on PATH.
+affects both. With `--baseline`, the programs of another release take the place of Vault. `vault` (conda-forge)
+and `wrk` (Debian) must be on PATH.
 """
 
 from __future__ import annotations
@@ -10,14 +11,15 @@ from __future__ import annotations
 import argparse
 import contextlib
 import dataclasses
-import io
 import json
 import os
 import re
 import statistics
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
+from unittest import mock
 
 from harness import Cluster, Launcher, Server, eventually, free_port, program, run
 from transit_client import TOKEN, Transit, b64, start_gateway
@@ -57,6 +59,7 @@ ROWS = {
 
 @dataclasses.dataclass
 class Side:
+    name: str
     transit: Transit
     servers: list[Server]
     script: Path
@@ -114,10 +117,21 @@ def start_vault(launch: Launcher) -> Side:
     vault.write("keys/cipher")
     vault.write("keys/records", derived=True)
     vault.write("keys/signer", type="ed25519")
-    return Side(vault, [vault.server], launch.path / "vault.lua")
+    return Side("Vault", vault, [vault.server], launch.path / "vault.lua")
 
 
-def start_quorate(launch: Launcher, purpose: str) -> Side:
+@contextlib.contextmanager
+def new_launcher() -> Iterator[Launcher]:
+    with tempfile.TemporaryDirectory(prefix="quorate-") as path:
+        launch = Launcher(Cluster(Path(path) / "cluster", nodes=5, threshold=3), Path(path))
+        try:
+            yield launch
+        finally:
+            launch.kill()
+            launch.cluster.kill()
+
+
+def start_quorate(launch: Launcher, purpose: str, name: str = "Quorate") -> Side:
     cluster = launch.cluster
     cluster.start()
     cluster.create_key(purpose, "cipher")
@@ -125,34 +139,33 @@ def start_quorate(launch: Launcher, purpose: str) -> Side:
     cluster.create_key("sign", "signer")
     gateway = start_gateway(launch)
     servers = [gateway.server, cluster.coordinator, *cluster.nodes.values()]
-    return Side(gateway, servers, launch.path / "quorate.lua")
+    return Side(name, gateway, servers, launch.path / "quorate.lua")
 
 
-def compare(vault: Side, quorate: Side, row: Row, seconds: int, rounds: int) -> None:
-    for side in (vault, quorate):
+def compare(other: Side, quorate: Side, row: Row, seconds: int, rounds: int) -> None:
+    for side in (other, quorate):
         side.prepare(row)
         side.measure(row, 1)
-    pairs = [(vault.measure(row, seconds), quorate.measure(row, seconds)) for _ in range(rounds)]
+    pairs = [(other.measure(row, seconds), quorate.measure(row, seconds)) for _ in range(rounds)]
     print(f"{row.path.split('/')[0]}, {row.at_once} at once{', a context each' if row.has_contexts else ''}")
-    for at, name in enumerate(("Vault", "Quorate")):
+    for at, side in enumerate((other, quorate)):
         rate, cpu = (statistics.median(pair[at][field] for pair in pairs) for field in (0, 1))
-        print(f"  {name:8}{rate:6.0f} a second, {cpu:.3f} ms of processor time each")
+        print(f"  {side.name:8}{rate:6.0f} a second, {cpu:.3f} ms of processor time each")
     shares = [ours[0] / theirs[0] for theirs, ours in pairs]
     print(f"  share   {statistics.median(shares):6.2f} ({min(shares):.2f} to {max(shares):.2f})", flush=True)
 
 
-def main(seconds: int, rounds: int, purpose: str, rows: list[str]) -> None:
-    with tempfile.TemporaryDirectory(prefix="quorate-") as path:
-        launch = Launcher(Cluster(Path(path) / "cluster", nodes=5, threshold=3), Path(path))
-        try:
-            vault, quorate = start_vault(launch), start_quorate(launch, purpose)
-            for name in rows:
-                compare(vault, quorate, ROWS[name], seconds, rounds)
-        finally:
-            # The servers' logs would bury the table.
-            with contextlib.redirect_stdout(io.StringIO()):
-                launch.close()
-            launch.cluster.kill()
+def main(seconds: int, rounds: int, purpose: str, rows: list[str], baseline: Path | None) -> None:
+    with contextlib.ExitStack() as running:
+        launch = running.enter_context(new_launcher())
+        if baseline is None:
+            other = start_vault(launch)
+        else:
+            with mock.patch("harness.BIN", baseline):
+                other = start_quorate(running.enter_context(new_launcher()), purpose, "baseline")
+        quorate = start_quorate(launch, purpose)
+        for name in rows:
+            compare(other, quorate, ROWS[name], seconds, rounds)
 
 
 if __name__ == "__main__":
@@ -161,4 +174,5 @@ if __name__ == "__main__":
     parser.add_argument("--rounds", type=int, default=3, help="pairs of measurements")
     parser.add_argument("--purpose", choices=("wrap", "decrypt"), default="wrap", help="of the cipher key")
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS))
+    parser.add_argument("--baseline", type=Path, help="absolute path of another release's programs")
     main(**vars(parser.parse_args()))

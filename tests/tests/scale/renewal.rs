@@ -1,6 +1,6 @@
-//! The cost of one node's renewal, beside that of a refresh of the same keys.
+//! One node's renewal with many keys, and its cost beside that of a refresh.
 
-use super::{ask, seeded, setting};
+use super::{ask, seeded, setting, with_keys};
 use crate::renewal::{administer, prepare};
 use quorate_tests::{Cluster, ok};
 use std::{fs, time::Instant};
@@ -16,16 +16,32 @@ fn renews_a_node_with_many_keys() {
     });
     // Both begin in a home that knows none of the keys.
     fs::remove_dir_all(cluster.home("operator-1/pins")).unwrap();
-    let renewal = cost(&cluster, "renewal", || {
-        let (card, code) = prepare(&cluster, 1);
-        let line = format!("cluster renew {card} {code} --yes");
-        let closed = ask(&cluster, &line.split(' ').collect::<Vec<_>>());
-        println!("moves: {} s", closed["seconds"]);
-        assert!(closed["stage"] == "closed" && closed["orders"] == keys, "{closed}");
-        ok(&administer(&cluster, 1, "erase-former"));
-    });
+    let renewal = cost(&cluster, "renewal", || renew_first_node(&cluster, keys));
     let [time, processors] = [0, 1].map(|at| renewal[at] / refresh[at]);
     println!("renewal over refresh: {time:.2} in time, {processors:.2} in processor time");
+}
+
+/// The new identity lacks more orders than a coordinator brings in one part.
+#[test]
+#[ignore = "long"]
+fn renewed_node_takes_a_long_backlog_and_serves() {
+    let mut cluster = with_keys(Cluster::of(3).threshold(2).start(), 600, 3);
+    let names = ["k0000000", "k0000299", "k0000599"];
+    let ciphertexts = names.map(|name| cluster.encrypt(name, b"secret"));
+    renew_first_node(&cluster, 600);
+    cluster.kill(2);
+    for ciphertext in ciphertexts {
+        assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
+    }
+}
+
+fn renew_first_node(cluster: &Cluster, keys: u64) {
+    let (card, code) = prepare(cluster, 1);
+    let line = format!("cluster renew {card} {code} --yes");
+    let closed = ask(cluster, &line.split(' ').collect::<Vec<_>>());
+    println!("moves: {} s", closed["seconds"]);
+    assert!(closed["stage"] == "closed" && closed["orders"] == keys, "{closed}");
+    ok(&administer(cluster, 1, "erase-former"));
 }
 
 /// Returns the seconds that pass, and those that all programs compute, which other load changes less.
