@@ -9,6 +9,7 @@ import os
 import socket
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 from real import RealCluster, needs_programs
@@ -62,7 +63,7 @@ def test_no_buffer_derives_another_secret(client: Client) -> None:
         client.derive("ids", array.array("I", [7]))
 
 
-@on_native
+@on_both
 def test_pipe_that_would_block_has_not_ended(client: Client) -> None:
     reading, writing = os.pipe()
     os.set_blocking(reading, False)
@@ -71,6 +72,29 @@ def test_pipe_that_would_block_has_not_ended(client: Client) -> None:
         for each in reader, SimpleNamespace(read=reader.read, fileno=reader.fileno):
             with pytest.raises(TypeError):
                 client.encrypt_stream("demo", each, io.BytesIO())
+
+
+class Trickle(io.RawIOBase):
+    """Takes at most 1,000 bytes at a time, as a socket may."""
+
+    def __init__(self) -> None:
+        self.taken = bytearray()
+
+    def write(self, data: Any) -> int:
+        self.taken += data[:1000]
+        return min(len(data), 1000)
+
+
+@on_both
+def test_unbuffered_writer_gets_every_byte_or_the_call_fails(client: Client) -> None:
+    plaintext, sealed, opened = os.urandom(200_000), Trickle(), Trickle()
+    client.encrypt_stream("demo", io.BytesIO(plaintext), sealed)
+    client.decrypt_stream(io.BytesIO(sealed.taken), opened)
+    assert opened.taken == plaintext
+    reading, writing = os.pipe()
+    os.set_blocking(writing, False)
+    with open(reading, "rb"), open(writing, "wb", 0) as undrained, pytest.raises(BlockingIOError):
+        client.encrypt_stream("demo", io.BytesIO(bytes(4 << 20)), undrained)
 
 
 @on_both

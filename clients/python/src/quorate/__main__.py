@@ -16,6 +16,7 @@ from .ecdsa import EcdsaSignature
 from .errors import InvalidError, QuorateError
 from .frost import MAX_MESSAGE
 from .rsa import HASHES, MAX_SIGNATURE, PADDINGS, RsaMessage
+from .sealing import read_front
 from .voprf import MAX_INPUT
 
 
@@ -100,7 +101,7 @@ def _run(options: argparse.Namespace, client: Client) -> None:
         to = context if options.to_context is None else _context(options.to_context)
         report = client.reencrypt_stream(stdin, stdout, context, options.key, to)
     elif options.command == "derive":
-        data = stdin.read(MAX_INPUT + 1)
+        data = read_front(stdin, MAX_INPUT + 1)
         (secret,), report = client.derive_batch(options.key, [data], context, version=options.key_version)
         stdout.write(secret if options.encoding == "raw" else secret.hex().encode() + b"\n")
     elif options.command == "sign":
@@ -121,7 +122,7 @@ def _sign(options: argparse.Namespace, client: Client, context: dict[str, str]) 
     if digest := _rsa_message(options, key):
         (raw,), report = client.sign_rsa_batch(options.key, [digest], context, version=version)
         return raw, report
-    message = sys.stdin.buffer.read(MAX_MESSAGE + 1)
+    message = read_front(sys.stdin.buffer, MAX_MESSAGE + 1)
     if key.ecdsa_public_key is None:
         (raw,), report = client.sign_batch(options.key, [message], context, version=version)
         return raw, report
@@ -134,7 +135,7 @@ def _verify(options: argparse.Namespace, client: Client, signature: bytes) -> No
     if message := _rsa_message(options, key):
         key.verify_rsa(message, signature, any_salt=True)
     elif key.ecdsa_public_key is None:
-        key.verify_signature(sys.stdin.buffer.read(MAX_MESSAGE + 1), signature)
+        key.verify_signature(read_front(sys.stdin.buffer, MAX_MESSAGE + 1), signature)
     else:
         # A message that was signed by its digest can have any length.
         key.verify_ecdsa_digest(_digest_of_stdin("sha256"), EcdsaSignature.from_der(signature))
@@ -152,7 +153,7 @@ def _rsa_message(options: argparse.Namespace, key: Key) -> RsaMessage | None:
 
 def _digest_of_stdin(name: str) -> bytes:
     digest = hashlib.new(name)
-    while chunk := sys.stdin.buffer.read(MAX_MESSAGE):
+    while chunk := read_front(sys.stdin.buffer, MAX_MESSAGE):
         digest.update(chunk)
     return digest.digest()
 

@@ -5,17 +5,20 @@ from __future__ import annotations
 import asyncio
 import atexit
 import inspect
+import io
 import itertools
 import os
 import threading
 import time
 import weakref
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 import quorate
 
 from ._greenlets import find_listener
+from .stream import read_some, write_all
 
 if TYPE_CHECKING:
     from ._native import Call
@@ -46,12 +49,10 @@ class InThread:
         return event
 
     async def read(self, reader: Any, size: int) -> bytes:
-        data: bytes = reader.read(size)
-        # From a file, `None` means "not yet". Taking it for the end would encrypt a truncated plaintext.
-        return data if data is None and hasattr(reader, "fileno") else data or b""
+        return read_some(reader, size)
 
     async def write(self, writer: Any, data: bytes) -> None:
-        writer.write(data)
+        write_all(writer, data)
 
     async def notify(self, callback: Callable[[Any], object], value: object) -> None:
         callback(value)
@@ -120,7 +121,8 @@ class InLoop:
 
     async def write(self, writer: Any, data: bytes) -> None:
         if not hasattr(writer, "drain"):
-            await _without_blocking(writer.write, data)
+            is_raw = isinstance(writer, io.RawIOBase)
+            await _without_blocking(partial(write_all, writer) if is_raw else writer.write, data)
             return
         # An `asyncio.StreamWriter` buffers, and belongs to the loop's thread.
         await _settled(writer.write(data))

@@ -643,7 +643,7 @@ class Client:
         """Encrypts a stream of any size in constant memory."""
         # A stream's plaintext is not known yet, so its nonce depends on the generator alone.
         ((head, payload_key),), report = self._begin(key, [b""], context)
-        writer.write(head)
+        stream.write_all(writer, head)
         stream.seal(payload_key, reader, writer)
         return report
 
@@ -816,7 +816,7 @@ class Client:
         """
         plaintext, report = self._opener(reader, context)
         while chunk := plaintext.read():
-            writer.write(chunk)
+            stream.write_all(writer, chunk)
         return report
 
     def _opener(self, reader: stream.Source, context: Context) -> tuple[stream.Opener, Report]:
@@ -1293,4 +1293,4 @@ class _Joined:
             size = len(self._front) if size < 0 else size
             data, self._front = self._front[:size], self._front[size:]
             return data
-        return self._reader.read(size)
+        return stream.read_some(self._reader, size)

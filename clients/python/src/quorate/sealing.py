@@ -56,7 +56,7 @@ def with_slots(item: Sealed, key: Key, rest: stream.Source) -> Sealed:
 def read_front(reader: stream.Source, size: int) -> bytes:
     """Reads `size` bytes, or all that are left."""
     front = b""
-    while len(front) < size and (more := reader.read(size - len(front))):
+    while len(front) < size and (more := stream.read_some(reader, size - len(front))):
         front += more
     return front
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import io
 from collections.abc import Iterator
 from typing import BinaryIO, Protocol
 
@@ -22,6 +24,27 @@ class Source(Protocol):
     def read(self, size: int = -1, /) -> bytes: ...
 
 
+def read_some(reader: Source, size: int) -> bytes:
+    """Reads once. Only the end of the input gives no bytes."""
+    data: bytes | None = reader.read(size)
+    # From a file, `None` means "not yet". Taking it for the end would encrypt a truncated plaintext.
+    if data is None and hasattr(reader, "fileno"):
+        raise TypeError("the reader is non-blocking, and has no data yet")
+    return data or b""
+
+
+def write_all(writer: BinaryIO | io.RawIOBase, data: bytes) -> None:
+    """Writes all bytes, also to an unbuffered file or socket, which may take only a part of them."""
+    if not isinstance(writer, io.RawIOBase):
+        writer.write(data)
+        return
+    rest = memoryview(data)
+    while rest:
+        if not (taken := writer.write(rest)):
+            raise BlockingIOError(errno.EAGAIN, "the writer is non-blocking, and takes no more data")
+        rest = rest[taken:]
+
+
 def _nonce(number: int, last: bool) -> bytes:
     if number >= MAX_CHUNKS:
         raise InvalidError("a stream has at most 2^32 chunks (256 TiB)")
@@ -33,7 +56,7 @@ def _chunks(reader: Source, size: int) -> Iterator[tuple[bytes, bool]]:
 
     def block() -> bytes:
         data = b""
-        while len(data) < size and (more := reader.read(size - len(data))):
+        while len(data) < size and (more := read_some(reader, size - len(data))):
             data += more
         return data
 
@@ -50,7 +73,7 @@ def seal(key: bytes, reader: Source, writer: BinaryIO) -> int:
     """Seals a stream, and returns the number of bytes read."""
     cipher, total = AESGCM(key), 0
     for number, (chunk, last) in enumerate(_chunks(reader, CHUNK)):
-        writer.write(cipher.encrypt(_nonce(number, last), chunk, None))
+        write_all(writer, cipher.encrypt(_nonce(number, last), chunk, None))
         total += len(chunk)
     return total
 
@@ -58,7 +81,7 @@ def seal(key: bytes, reader: Source, writer: BinaryIO) -> int:
 def open_stream(key: bytes, reader: Source, writer: BinaryIO) -> None:
     """Opens a stream. Writes verified chunks only; ends in an error unless the last was among them."""
     for chunk in _opened(key, reader):
-        writer.write(chunk)
+        write_all(writer, chunk)
 
 
 class Opener:
