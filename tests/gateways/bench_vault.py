@@ -2,8 +2,8 @@
 
 Vault has raft storage and an audit file. Quorate has five nodes with a threshold of three, a coordinator and
 the gateway. All run on loopback without TLS to `wrk`. The two sides alternate, so that a drift of the machine
-affects both. With `--baseline`, the programs of another release take the place of Vault. `vault` (conda-forge)
-and `wrk` (Debian) must be on PATH.
+affects both. With `--baseline`, the programs of another release take the place of Vault.
+`vault` (conda-forge) and `wrk` (Debian) must be on PATH.
 """
 
 from __future__ import annotations

@@ -46,6 +46,7 @@ fn relay(snapshot: &Snapshot) -> Option<Diagnostic> {
         .then(|| found.with("size", size >> 20).with("limit", MAX_RELAYED >> 20))
 }
 
-/// What a key version adds to one file of a recovery, and what each renewal adds to that.
-const VERSION_BYTES: usize = 10 << 10;
-const RENEWAL_BYTES: usize = 5 << 10;
+/// What a key version adds to an offer or a plan, with its part of the dealings.
+const VERSION_BYTES: usize = 6 << 10;
+/// What each renewal adds to that.
+const RENEWAL_BYTES: usize = 1 << 10;
