@@ -204,6 +204,7 @@ def test_each_rule_of_a_call_holds(door: KeyService, wrapped: str) -> None:
         ("unwrap", {"google": other}, 403, "another document"),
         ("unwrap", {"google": other, "wrapped_key": moved}, 400, "was changed"),
         ("unwrap", {"wrapped_key": in_eu}, 403, "claim groups"),
+        ("unwrap", {"google": {"perimeter_id": "eu"}}, 403, "claim groups"),
         ("unwrap", {"wrapped_key": edited(in_eu, b"\x02eu", b"\x00")}, 400, "was changed"),
         ("unwrap", {"wrapped_key": edited(wrapped, tag, bytes(16))}, 400, "was changed"),
         ("unwrap", {"wrapped_key": edited(wrapped, b"\0\0\0\1", b"\0\0\0\7")}, 400, "was changed"),

@@ -67,9 +67,15 @@ impl Call<'_> {
     async fn unwrap(&self) -> Result<Answer, Failure> {
         let (user, google) = self.both_tokens().await?;
         let stored = self.stored(&google.document)?;
-        // The perimeter is that of the wrapping, whatever Google's token says today.
+        // The perimeter of the wrapping holds, whatever Google's token says today.
         let document = &stored.header.document;
         user.require_perimeter(self.access, document)?;
+        // A migration loses the perimeter unless the old service returns it.
+        if document.perimeter().is_empty()
+            && self.access.perimeters.contains_key(google.document.perimeter())
+        {
+            user.require_perimeter(self.access, &google.document)?;
+        }
         let client = self.client(document, holder_claims(&user, &google), UNPRIVILEGED)?;
         Ok(Answer { key: Some(self.open(&client, &stored).await?), ..Answer::default() })
     }
