@@ -298,6 +298,24 @@ fn reader_sees_what_a_renewal_leaves() {
 
 #[test]
 #[ignore = "ci"]
+fn archive_fails_until_it_has_the_former_log() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    let logs = cluster.home("logs");
+    let archive = || run(&cluster, ALICE, &format!("audit archive {}", logs.display()));
+    ok(&archive());
+    cluster.key("k");
+    let (card, code) = prepare(&cluster, 1);
+    ok(&run(&cluster, ALICE, &format!("cluster renew 1 {card} {code} --accept-no-spare --yes")));
+    ok(&administer(&cluster, 1, "erase-former"));
+    ends(&archive(), 6, "entries of a former identity");
+    let former = cluster.home("node-1/former-logs/.");
+    assert!(Command::new("cp").arg("-r").arg(former).arg(&logs).status().unwrap().success());
+    ok(&archive());
+    ok(&run(&cluster, ALICE, &format!("audit archive {} --verify", logs.display())));
+}
+
+#[test]
+#[ignore = "ci"]
 fn status_keeps_a_suspect_halted_and_stopped() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(&cluster, "freeze dealings node-2 --reason snapshot"));

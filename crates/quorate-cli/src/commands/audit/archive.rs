@@ -46,36 +46,37 @@ pub(crate) async fn run(cx: &Context, args: &AuditArchive) -> Result<Summary, Fa
     let (cluster, logs) = (operator.cluster(), operator.logs());
     let nodes = select(cluster.roster().nodes.iter().collect(), &args.logs)?;
     fs::create_dir_all(&args.dir).map_err(|e| Failure::io(args.dir.display(), &e))?;
-    let mut outcomes = Vec::new();
+    let (mut outcomes, mut lacking) = (Vec::new(), Vec::new());
     // The summary collects failures, so that the remaining logs are still archived.
     for node in nodes {
         let log = ArchivedLog::new(&cluster, node, &args.dir);
         let extended = extend(&logs, node, &log).await;
         let former = cluster.departed().into_iter().filter(|old| old.index == node.index);
         let former = former.filter(|_| extended.is_ok());
-        join_all(former.map(|old| warn_of_former(&operator, old, &args.dir))).await;
+        lacking.extend(join_all(former.map(|old| lack_of(&operator, old, &args.dir))).await);
         outcomes.push((log, extended));
     }
+    outcomes.extend(lacking.into_iter().flatten().map(|(log, lack)| (log, Err(lack))));
     Ok(Summary(outcomes))
 }
 
-/// Warns if the archive lacks entries of a former identity's log, which its node serves only to searches.
-async fn warn_of_former(operator: &Operator, old: &NodeEntry, archive: &Path) {
-    let Some(size) = Box::pin(operator.client().former_log_size(&old.identity)).await else {
-        return;
-    };
-    let log = ArchivedLog::new(&operator.cluster(), old, archive);
+/// Says what the archive lacks of a former identity's log, which its node serves only to searches.
+async fn lack_of(
+    operator: &Operator,
+    old: &NodeEntry,
+    dir: &Path,
+) -> Option<(ArchivedLog, Failure)> {
+    let size = Box::pin(operator.client().former_log_size(&old.identity)).await?;
+    let log = ArchivedLog::new(&operator.cluster(), old, dir);
     let head = TileFolder::open(&log.dir).head(&log.key).ok().flatten();
     let archived = head.map_or(0, |head| head.size);
-    if archived < size {
-        eprintln!(
-            "warning: the archive has {archived} of the {size} entries of a former identity of {}; \
-             copy the directory {} from that node's own archive, or from former-logs in its home, to {}",
-            log.name,
-            TileFolder::name(old.index.get(), old.identity.as_bytes()),
-            archive.display()
-        );
-    }
+    let text = format!(
+        "the archive has {archived} of the {size} entries of a former identity; copy the directory \
+         {} from that node's own archive, or from former-logs in its home, to {}",
+        TileFolder::name(old.index.get(), old.identity.as_bytes()),
+        dir.display()
+    );
+    (archived < size).then(|| (log, Failure::with_code(code::ATTENTION, text)))
 }
 
 fn verify(cx: &Context, args: &AuditArchive) -> Result<Summary, Failure> {
