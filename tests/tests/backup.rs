@@ -216,6 +216,11 @@ fn damage_is_named_and_mended(cluster: &Cluster, desk: &Desk) {
     fails(&desk.custodian("check", "carol1"), 5, "restore nothing");
     assert_eq!(desk.fetch(cluster)["repaired"], dealt.len() + 1);
     ok(&desk.offline("backup verify backup --check"));
+
+    fs::remove_file(&state[0]).unwrap();
+    fails(&desk.offline("backup verify backup --check"), 6, "nothing is lost");
+    desk.fetch(cluster);
+    ok(&desk.offline("backup verify backup --check"));
 }
 
 fn wrong_seeds_are_explained(desk: &Desk) {

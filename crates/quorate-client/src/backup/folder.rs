@@ -91,6 +91,7 @@ impl Folder {
                 .add(survey.get_or_init(|| Survey::new(cluster.clone(), &remains, &[])), dealers);
         }
         let (contents, missed_by) = contents::of_index(&cluster, &index, stored_chain(dir));
+        damaged.extend(index.missing_twins());
         index.finish()?;
         if summary.papers.generations().is_empty() {
             return Err(empty);

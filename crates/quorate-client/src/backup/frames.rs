@@ -1,6 +1,6 @@
 //! An index of the frames in a backup's files, which reads each of them again when it is needed.
 
-use super::{BackupError, contents::is_state};
+use super::{BackupError, contents::is_state, inspection::twin};
 use crate::disk::volumes::{DamagedFile, visit_volumes};
 use quorate_recovery::{FrameId, Remains, frame_id, volume};
 use quorate_types::Format;
@@ -69,6 +69,13 @@ impl Frames {
 
     pub(super) fn all(&self) -> &[Frame] {
         &self.all
+    }
+
+    /// Returns the copies of the state's files that are gone while their twins are left.
+    pub(super) fn missing_twins(&self) -> impl Iterator<Item = DamagedFile> {
+        let twins = self.files.iter().filter_map(|file| twin(file));
+        let missing = |path| DamagedFile { path, reason: "it is missing".into() };
+        twins.filter(|twin| !twin.exists()).map(missing)
     }
 
     pub(super) fn has(&self, id: &FrameId) -> bool {

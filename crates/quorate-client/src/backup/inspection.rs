@@ -146,7 +146,7 @@ impl ShortVersion {
 }
 
 /// Returns the other copy of a file of the state.
-fn twin(path: &Path) -> Option<PathBuf> {
+pub(super) fn twin(path: &Path) -> Option<PathBuf> {
     let name = path.file_name()?.to_str()?;
     // Some media turn names into capitals.
     let in_capitals = || Some(names::twin(&name.to_ascii_lowercase())?.to_ascii_uppercase());
