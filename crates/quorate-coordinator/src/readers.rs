@@ -95,6 +95,8 @@ struct Named {
     clients: BTreeSet<PublicKey>,
     /// When the reading that listed them began.
     read: Option<Instant>,
+    /// Whether most nodes have answered any reading.
+    is_of_most: bool,
     /// When this coordinator last relayed a rule.
     posted: Option<Instant>,
 }
@@ -102,6 +104,15 @@ struct Named {
 impl Named {
     fn is_current(&self) -> bool {
         self.read > self.posted
+    }
+
+    /// Takes a list from the nodes. A minority may have missed a removal, so it names nobody anew.
+    fn take(&mut self, mut listed: BTreeSet<PublicKey>, is_of_most: bool, began: Instant) {
+        if !is_of_most && self.is_of_most {
+            listed.retain(|client| self.clients.contains(client));
+        }
+        (self.clients, self.read) = (listed, Some(began));
+        self.is_of_most |= is_of_most;
     }
 }
 
@@ -141,8 +152,8 @@ impl Readers {
         let mut named = lock(&self.named);
         if !reading.by.is_empty() && named.read < Some(began) {
             let rule = quorate_board::readers::in_force(&reading.sheet());
-            named.clients = rule.0.iter().map(|reader| reader.client).collect();
-            named.read = Some(began);
+            let is_of_most = 2 * reading.by.len() > self.nodes.cluster().roster().nodes.len();
+            named.take(rule.0.iter().map(|reader| reader.client).collect(), is_of_most, began);
         }
     }
 
@@ -152,7 +163,10 @@ impl Readers {
     }
 
     /// Reads that list for a caller who comes before the background task has read it.
-    async fn read_names(&self, until: Deadline) {
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` if no node answers, and only the outdated list names the caller.
+    async fn read_names(&self, caller: &Caller, until: Deadline) -> Result<(), Fault> {
         let until = until.within(timing::LOOKUP_TIMEOUT);
         let nonce = Query::marked_nonce(rand::random());
         let query = Query { nonce, section: Section::Cooling, only: None, viewer: None };
@@ -161,7 +175,12 @@ impl Readers {
             parse(&self.nodes.pool.call_board(node, call.to_bytes(), soon).await?)
         };
         let (cluster, began) = (self.nodes.cluster(), Instant::now());
-        self.name(&Reading::read(&cluster, &query, &Reading::default(), ask).await, began);
+        let reading = Reading::read(&cluster, &query, &Reading::default(), ask).await;
+        self.name(&reading, began);
+        match reading.by.is_empty() && self.is_named(caller) {
+            true => Err(Fault::unavailable("no node says whether this client is still a reader")),
+            false => Ok(()),
+        }
     }
 
     fn is_named(&self, caller: &Caller) -> bool {
@@ -220,7 +239,7 @@ impl Readers {
         }
         let kind = self.judge(&caller, Vec::new(), until).await?.kind;
         if kind == Kind::Client && !lock(&self.named).is_current() {
-            Box::pin(self.read_names(until)).await;
+            Box::pin(self.read_names(&caller, until)).await?;
         }
         self.admit(caller, kind)
     }
@@ -243,7 +262,7 @@ impl Readers {
         // granted".
         let is_open = judged.own.union(&judged.unknown).any(|at| *at == 0);
         if judged.kind == Kind::Client && !is_open && !lock(&self.named).is_current() {
-            Box::pin(self.read_names(until)).await;
+            Box::pin(self.read_names(&caller, until)).await?;
         }
         let reader = self.admit(caller, judged.kind)?;
         let reads = is_open || matches!(reader, Reader::Party);
@@ -459,6 +478,25 @@ mod tests {
 
     fn answer(kind: Kind, own: &[u32], unknown: &[u32]) -> ReadableResponse {
         ReadableResponse { reader: kind.into(), own: own.to_vec(), unknown: unknown.to_vec() }
+    }
+
+    #[test]
+    fn minority_brings_no_removed_reader_back() {
+        let reader = quorate_crypto::IdentityKey::from_seed(&[1; 32]).public();
+        let mut named = Named::default();
+        let mut is_named_after = |is_listed: bool, is_of_most| {
+            named.take(
+                is_listed.then_some(reader).into_iter().collect(),
+                is_of_most,
+                Instant::now(),
+            );
+            named.clients.contains(&reader)
+        };
+        assert!(is_named_after(true, false), "a coordinator that starts in an outage");
+        assert!(!is_named_after(false, true));
+        assert!(!is_named_after(true, false));
+        assert!(is_named_after(true, true));
+        assert!(is_named_after(true, false));
     }
 
     #[test]
