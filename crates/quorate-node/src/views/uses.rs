@@ -21,9 +21,9 @@ use quorate_store::Store;
 use quorate_types::{
     ChainId, Format, KeyName, Millis, SignedOrder,
     terms::Terms,
-    uses::{MAX_PAGE, UsePage, UseQuery},
+    uses::{MAX_PAGE, PAGE_BYTES, UsePage, UseQuery},
 };
-use search::{Hits, PAGE_BYTES};
+use search::Hits;
 use sight::Sight;
 
 /// Returns the page for a query. Blocks, so it must not run on an async thread.

@@ -24,6 +24,8 @@ use std::ops::Range;
 
 /// The most entries or orders in a page, and the most identifiers in a query.
 pub const MAX_PAGE: usize = 1000;
+/// The bytes of entries, or of orders, after which a page ends.
+pub const PAGE_BYTES: usize = 1 << 20;
 /// The widest clock window that a node can have, in milliseconds.
 pub const MAX_CLOCK_WINDOW: u64 = 300_000;
 /// The most uses in each list of a cursor.

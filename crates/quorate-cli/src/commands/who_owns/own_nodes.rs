@@ -11,8 +11,10 @@ use crate::{
 use futures_util::future::join_all;
 use quorate_client::{Client, Key, board::OwnerRule};
 use quorate_types::{
-    Action, Hash, KeyName, Member, NodeIndex, Roster, VerifiedOrder, history::Topic,
+    Action, Format, Hash, KeyName, Member, NodeIndex, Roster, VerifiedOrder,
+    history::Topic,
     owner::OwnNodes,
+    uses::{MAX_PAGE, PAGE_BYTES},
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +58,8 @@ impl Dependence {
         let lists: Vec<_> = own.values().map(|own| held_by(client, &rule, own, name)).collect();
         let mut unheard = BTreeSet::new();
         for (member, listed) in own.values().zip(join_all(lists).await) {
-            unheard.extend(listed.is_none().then_some(member.index));
+            let is_heard = listed.as_ref().is_some_and(|list| reaches_all(list, versions));
+            unheard.extend((!is_heard).then_some(member.index));
             orders.extend(listed.into_iter().flatten());
         }
         orders.retain(|order| order.order().action.key() == Some(name));
@@ -105,7 +108,7 @@ impl Dependence {
                 ),
                 Since::Unconfirmed => format!(
                     "THE PAST    no known move has given {title} to outside nodes; but {unheard} \
-                     did not sign a list of moves, so an unfinished one may be hidden"
+                     did not sign a whole list of moves, so an unfinished one may be hidden"
                 ),
             })
         });
@@ -150,6 +153,18 @@ async fn held_by(
         return None;
     }
     client.committee_orders(member, key).await.ok()
+}
+
+/// Returns whether a node's list is whole, or goes back to each version's current order, before which
+/// [`is_unbroken`] vouches for the chain.
+fn reaches_all(list: &[VerifiedOrder], versions: &[Key]) -> bool {
+    let bytes: usize = list.iter().map(|order| order.signed().to_bytes().len()).sum();
+    let is_listed = |order: &VerifiedOrder| {
+        !matches!(order.order().action, Action::RotateKey(_))
+            && list.iter().any(|listed| listed.hash() == order.hash())
+    };
+    (list.len() < MAX_PAGE && bytes < PAGE_BYTES)
+        || versions.iter().all(|key| is_listed(key.epoch().order()))
 }
 
 fn since(own: &OwnNodes, key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> Since {

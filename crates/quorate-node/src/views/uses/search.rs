@@ -16,7 +16,7 @@ use quorate_types::{
     AuditEntry, Format, Millis,
     digests::PER_ENTRY,
     request::{MAX_ITEMS, MAX_TTL},
-    uses::{LoggedUse, MAX_CLOCK_WINDOW, MAX_PAGE, PageEntry, UseQuery},
+    uses::{LoggedUse, MAX_CLOCK_WINDOW, MAX_PAGE, PAGE_BYTES, PageEntry, UseQuery},
 };
 use std::{ops::Range, time::Instant};
 
@@ -194,7 +194,5 @@ fn shown(
 /// The most milliseconds between a request's issue time and its entry, under any clock window that
 /// the node may have had. The second lifetime allows for a stall between the check and the entry.
 const MAX_SKEW: u64 = MAX_CLOCK_WINDOW + 2 * MAX_TTL as u64;
-/// The bytes of entries, or of orders, after which a page ends.
-pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// The most searches of the store for one page, which bounds the work of a call.
 const MAX_SEARCHES: usize = 8;
