@@ -79,7 +79,7 @@ enum Command {
     /// After a start a node waits in quarantine until a coordinator delivers its peers' statements.
     /// A restart would only repeat that wait, so the node counts as healthy. So does one that waits
     /// for the correct time. The command prints the reason and exits 1 if the node is in quarantine
-    /// permanently, has left the roster, is stopping, or does not answer.
+    /// permanently, knows that it has left the roster, is stopping, or does not answer.
     #[command(after_help = examples::HEALTHCHECK)]
     Healthcheck(HomeArgs),
     /// Prints the state, number of keys and version of the running node.
