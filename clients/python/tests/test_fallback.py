@@ -89,7 +89,8 @@ class Trickle(io.RawIOBase):
 def test_unbuffered_writer_gets_every_byte_or_the_call_fails(client: Client) -> None:
     plaintext, sealed, opened = os.urandom(200_000), Trickle(), Trickle()
     client.encrypt_stream("demo", io.BytesIO(plaintext), sealed)
-    client.decrypt_stream(io.BytesIO(sealed.taken), opened)
+    wrapper = SimpleNamespace(write=opened.write, readall=opened.readall)
+    client.decrypt_stream(io.BytesIO(sealed.taken), wrapper)
     assert opened.taken == plaintext
     reading, writing = os.pipe()
     os.set_blocking(writing, False)

@@ -17,6 +17,7 @@ from .errors import InvalidError, QuorateError
 from .frost import MAX_MESSAGE
 from .rsa import HASHES, MAX_SIGNATURE, PADDINGS, RsaMessage
 from .sealing import read_front
+from .stream import read_some
 from .voprf import MAX_INPUT
 
 
@@ -101,7 +102,7 @@ def _run(options: argparse.Namespace, client: Client) -> None:
         to = context if options.to_context is None else _context(options.to_context)
         report = client.reencrypt_stream(stdin, stdout, context, options.key, to)
     elif options.command == "derive":
-        data = read_front(stdin, MAX_INPUT + 1)
+        data = _read_stdin(MAX_INPUT + 1)
         (secret,), report = client.derive_batch(options.key, [data], context, version=options.key_version)
         stdout.write(secret if options.encoding == "raw" else secret.hex().encode() + b"\n")
     elif options.command == "sign":
@@ -122,7 +123,7 @@ def _sign(options: argparse.Namespace, client: Client, context: dict[str, str]) 
     if digest := _rsa_message(options, key):
         (raw,), report = client.sign_rsa_batch(options.key, [digest], context, version=version)
         return raw, report
-    message = read_front(sys.stdin.buffer, MAX_MESSAGE + 1)
+    message = _read_stdin(MAX_MESSAGE + 1)
     if key.ecdsa_public_key is None:
         (raw,), report = client.sign_batch(options.key, [message], context, version=version)
         return raw, report
@@ -135,7 +136,7 @@ def _verify(options: argparse.Namespace, client: Client, signature: bytes) -> No
     if message := _rsa_message(options, key):
         key.verify_rsa(message, signature, any_salt=True)
     elif key.ecdsa_public_key is None:
-        key.verify_signature(read_front(sys.stdin.buffer, MAX_MESSAGE + 1), signature)
+        key.verify_signature(_read_stdin(MAX_MESSAGE + 1), signature)
     else:
         # A message that was signed by its digest can have any length.
         key.verify_ecdsa_digest(_digest_of_stdin("sha256"), EcdsaSignature.from_der(signature))
@@ -151,9 +152,14 @@ def _rsa_message(options: argparse.Namespace, key: Key) -> RsaMessage | None:
     return None
 
 
+def _read_stdin(size: int) -> bytes:
+    # At a terminal, a further read would wait for another end of the input.
+    return (read_some if sys.stdin.isatty() else read_front)(sys.stdin.buffer, size)
+
+
 def _digest_of_stdin(name: str) -> bytes:
     digest = hashlib.new(name)
-    while chunk := read_front(sys.stdin.buffer, MAX_MESSAGE):
+    while chunk := _read_stdin(MAX_MESSAGE):
         digest.update(chunk)
     return digest.digest()
 

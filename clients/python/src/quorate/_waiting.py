@@ -5,20 +5,18 @@ from __future__ import annotations
 import asyncio
 import atexit
 import inspect
-import io
 import itertools
 import os
 import threading
 import time
 import weakref
 from collections.abc import Callable
-from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 import quorate
 
 from ._greenlets import find_listener
-from .stream import read_some, write_all
+from .stream import read_some, unwritten, write_all
 
 if TYPE_CHECKING:
     from ._native import Call
@@ -121,8 +119,8 @@ class InLoop:
 
     async def write(self, writer: Any, data: bytes) -> None:
         if not hasattr(writer, "drain"):
-            is_raw = isinstance(writer, io.RawIOBase)
-            await _without_blocking(partial(write_all, writer) if is_raw else writer.write, data)
+            while data:
+                data = unwritten(writer, data, await _without_blocking(writer.write, data))
             return
         # An `asyncio.StreamWriter` buffers, and belongs to the loop's thread.
         await _settled(writer.write(data))

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import errno
-import io
 from collections.abc import Iterator
-from typing import BinaryIO, Protocol
+from typing import Any, BinaryIO, Protocol
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -33,16 +32,30 @@ def read_some(reader: Source, size: int) -> bytes:
     return data or b""
 
 
-def write_all(writer: BinaryIO | io.RawIOBase, data: bytes) -> None:
+def write_all(writer: BinaryIO, data: bytes) -> None:
     """Writes all bytes, also to an unbuffered file or socket, which may take only a part of them."""
-    if not isinstance(writer, io.RawIOBase):
-        writer.write(data)
-        return
-    rest = memoryview(data)
-    while rest:
-        if not (taken := writer.write(rest)):
-            raise BlockingIOError(errno.EAGAIN, "the writer is non-blocking, and takes no more data")
-        rest = rest[taken:]
+    while data:
+        data = unwritten(writer, data, writer.write(data))
+
+
+def unwritten(writer: Any, data: bytes, taken: int | None) -> bytes:
+    """Returns the bytes that are left after a write."""
+    # Only raw streams and their wrappers have `readall`. Other writers take all, whatever they return.
+    if not hasattr(writer, "readall"):
+        return b""
+    if taken:
+        return data[taken:]
+    if taken is None and not _has_descriptor(writer):
+        return b""
+    raise BlockingIOError(errno.EAGAIN, "the writer is non-blocking, and takes no more data")
+
+
+def _has_descriptor(writer: Any) -> bool:
+    try:
+        writer.fileno()
+    except (AttributeError, OSError):
+        return False
+    return True
 
 
 def _nonce(number: int, last: bool) -> bytes:
