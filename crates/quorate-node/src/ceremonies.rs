@@ -363,7 +363,7 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
             core.keys.nonces.forget(&step.persist.key);
             ecdsa::prune(&core.keys, Some(&step.persist.key));
             match result {
-                Ok(()) => core.keys.have_changed(*before, *after),
+                Ok(()) => core.keys.have_changed(&step.persist, *before, *after),
                 // It is unknown whether this step was committed, so the figures are counted again.
                 Err(_) => core.keys.forget(&step.persist.key),
             }

@@ -27,10 +27,14 @@ use evaluator::Evaluator;
 use holding::Holding;
 use nonces::{NonceLimits, Nonces};
 use outlook::Outlooks;
+use quorate_ceremony::Changes;
 use quorate_crypto::Threshold;
 use quorate_types::{BootId, KeyName};
 use renewals::Renewals;
-use std::sync::{Arc, Mutex};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+};
 
 /// What the node keeps in memory about its keys.
 pub(crate) struct Keys {
@@ -45,8 +49,9 @@ pub(crate) struct Keys {
     pub(crate) renewals: Renewals,
     /// The cached number of keys that lack a share here; `None` after a change.
     shareless: Mutex<Option<u64>>,
-    /// The cached number of served key versions; `None` after a change.
-    served: Mutex<Option<u64>>,
+    /// The marks of the served key versions; `None` if they must be read again. A mere number could
+    /// count a step twice, if a reading ran between its commit and [`Keys::have_changed`].
+    served: Mutex<Option<BTreeSet<Vec<u8>>>>,
     /// The cached greatest threshold of a served key; `None` after a possible change.
     threshold: Mutex<Option<Option<Threshold>>>,
 }
@@ -87,8 +92,8 @@ impl Keys {
     /// Returns the cached number of served key versions, or 0 if the store is unreadable.
     pub(crate) fn served_versions(&self) -> u64 {
         let mut cached = lock(&self.served);
-        *cached = cached.or_else(|| records::count_serving(&*self.local.store).ok());
-        cached.unwrap_or(0)
+        *cached = cached.take().or_else(|| records::serving_marks(&*self.local.store).ok());
+        cached.as_ref().map_or(0, |marks| marks.len() as u64)
     }
 
     /// Returns the cached greatest threshold of a served key. An unreadable store gives the
@@ -135,9 +140,12 @@ impl Keys {
     }
 
     /// Updates the cached figures after a committed step has changed a key version.
-    pub(crate) fn have_changed(&self, before: Holding, after: Holding) {
-        if before.is_served != after.is_served {
-            *lock(&self.served) = None;
+    pub(crate) fn have_changed(&self, step: &Changes, before: Holding, after: Holding) {
+        if before.is_served != after.is_served
+            && let Some(marks) = &mut *lock(&self.served)
+        {
+            let mark = records::version_key(records::tag::SERVING, &step.key, step.version);
+            _ = if after.is_served { marks.insert(mark) } else { marks.remove(&mark) };
         }
         if before.committees != after.committees {
             self.committees.forget();

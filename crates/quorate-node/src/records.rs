@@ -40,9 +40,9 @@ pub(crate) use validity::{
     count_held, delete_cut, held_key, is_cut, is_held, is_under, order_holds, put_cut,
 };
 pub(crate) use versions::{
-    births, count_serving, count_shareless, creations, current_committee, current_epoch,
-    delete_epochs, delete_serving, epochs, greatest_threshold, is_signing, newest, newest_order,
-    newest_version, record, served_epochs,
+    births, count_shareless, creations, current_committee, current_epoch, delete_epochs,
+    delete_serving, epochs, greatest_threshold, is_signing, newest, newest_order, newest_version,
+    record, served_epochs, serving_marks,
 };
 
 use quorate_store::{Store, StoreError, Tree};

@@ -124,9 +124,9 @@ pub(crate) fn is_signing(
     Ok(demands.holds_back(next) && version_after(store, name, next.get())?.is_none())
 }
 
-/// Counts the key versions that this node serves.
-pub(crate) fn count_serving(store: &dyn Store) -> Read<u64> {
-    Scan::new(store, Tree::Records, tag::SERVING).map(|record| record.map(|_| 1)).sum()
+/// Returns the record key of each mark by which this node serves a key version.
+pub(crate) fn serving_marks(store: &dyn Store) -> Read<std::collections::BTreeSet<Vec<u8>>> {
+    Scan::new(store, Tree::Records, tag::SERVING).map(|record| Ok(record?.0)).collect()
 }
 
 /// Counts the key versions whose current committee includes this node although it has no share.

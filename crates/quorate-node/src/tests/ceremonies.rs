@@ -150,7 +150,7 @@ fn created_key_is_served_and_listed_after_restart() {
     let mut world = World::with_key();
     world.restart(1, LIMITS);
     world.open(1, &world.bring(1, &world.ask()).unwrap());
-    assert_eq!(crate::records::count_serving(&*world.nodes[1].core.local.store).unwrap(), 1);
+    assert_eq!(crate::records::serving_marks(&*world.nodes[1].core.local.store).unwrap().len(), 1);
     let record = world.record().clone();
     let (name, version) = (KEY.parse().unwrap(), KeyVersion::FIRST);
     let stored = crate::records::record(&*world.nodes[1].core.local.store, &name, version).unwrap();

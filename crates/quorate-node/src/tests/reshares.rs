@@ -186,9 +186,13 @@ fn epoch_is_superseded_only_after_retirement() {
 }
 
 #[test]
-fn cached_count_follows_a_new_key() {
+fn cached_count_follows_a_new_key_without_reading_the_others() {
     let (world, ..) = born();
     assert_eq!(world.nodes[0].core.keys.served_versions(), 1);
+    // A second reading would miss the first key.
+    let store = &*world.nodes[0].core.local.store;
+    let mark = crate::records::serving_marks(store).unwrap().pop_first().unwrap();
+    store.commit(quorate_store::Batch::new().delete(Tree::Records, mark)).unwrap();
     world.give_birth(&world.create("other", 1, quorate_types::Hash::default()));
     assert_eq!(world.nodes[0].core.keys.served_versions(), 2);
 }

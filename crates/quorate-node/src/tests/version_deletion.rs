@@ -147,7 +147,7 @@ fn version_is_destroyed_alone_and_for_good() {
     let store = &*node.store;
     assert_eq!(states::refuses(store, &name(), KeyVersion::new(2).unwrap()).unwrap(), None);
     assert_eq!(states::alias(store, &alias).unwrap(), Some(name()));
-    assert_eq!(records::count_serving(store).unwrap(), 1);
+    assert_eq!(records::serving_marks(store).unwrap().len(), 1);
     assert_eq!(records::count_shareless(store, &node.core.local.me).unwrap(), 0);
 
     let cancelled = submit(&world, 0, &next(&world, 0, cancels)).unwrap_err();
