@@ -312,6 +312,9 @@ fn archive_fails_until_it_has_the_former_log() {
     assert!(Command::new("cp").arg("-r").arg(former).arg(&logs).status().unwrap().success());
     ok(&archive());
     ok(&run(&cluster, ALICE, &format!("audit archive {} --verify", logs.display())));
+    let name = fs::read_dir(cluster.home("node-1/former-logs")).unwrap().next().unwrap().unwrap();
+    fs::remove_dir_all(logs.join(name.file_name()).join("tile/entries")).unwrap();
+    ends(&archive(), 6, "the archive has 0 of");
 }
 
 #[test]

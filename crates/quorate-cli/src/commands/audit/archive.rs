@@ -69,10 +69,13 @@ async fn lack_of(
     let size = Box::pin(operator.client().former_log_size(&old.identity)).await?;
     let log = ArchivedLog::new(&operator.cluster(), old, dir);
     let head = TileFolder::open(&log.dir).head(&log.key).ok().flatten();
-    let archived = head.map_or(0, |head| head.size);
+    // Under a budget, a node's home keeps the checkpoint of a former log without all of its entries.
+    let tiles = Tile::added(0, head.map_or(0, |head| head.size)).filter(|tile| tile.level == 0);
+    let present = tiles.filter(|tile| log.dir.join(tile.entries_path()).exists());
+    let archived: u64 = present.map(|tile| u64::from(tile.width)).sum();
     let text = format!(
         "the archive has {archived} of the {size} entries of a former identity; copy the directory \
-         {} from that node's own archive, or from former-logs in its home, to {}",
+         {} from former-logs in that node's home, and from its own archive if it has one, to {}",
         TileFolder::name(old.index.get(), old.identity.as_bytes()),
         dir.display()
     );
