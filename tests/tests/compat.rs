@@ -250,6 +250,11 @@ fn stored_things_open_after_400_days() {
         quorate_tests::json(&cluster.client(&show, b""))["version"].as_u64().unwrap() >= 2
     });
     opens(&cluster, "clockwork");
+    // A repair would try to move a key that only some nodes have destroyed.
+    let list = ["--output", "json", "key", "list", "--prefix", "leaving"];
+    eventually("all nodes have destroyed the key", || {
+        quorate_tests::json(&cluster.operator(&list))[0]["state"] == "destroyed"
+    });
     keys_live_on(&cluster);
 }
 

@@ -37,7 +37,7 @@ fn renewed_node_takes_a_long_backlog_and_serves() {
 
 fn renew_first_node(cluster: &Cluster, keys: u64) {
     let (card, code) = prepare(cluster, 1);
-    let line = format!("cluster renew {card} {code} --yes");
+    let line = format!("cluster renew {card} {code} --accept-no-spare --yes");
     let closed = ask(cluster, &line.split(' ').collect::<Vec<_>>());
     println!("moves: {} s", closed["seconds"]);
     assert!(closed["stage"] == "closed" && closed["orders"] == keys, "{closed}");
