@@ -19,18 +19,21 @@ NAMESPACE = "/api/v1/namespaces/quorate"
 class ControlPlane(ApiServer):
     """Has the namespace `quorate`, which admits only pods of the Pod Security level `restricted`."""
 
-    def __init__(self, launch: Launcher) -> None:
-        super().__init__(launch)
+    CONTROLLERS = "statefulset,deployment,replicaset,daemonset"
+
+    def __init__(self, launch: Launcher, *options: str) -> None:
+        super().__init__(launch, *options)
         server = {"server": self.url, "certificate-authority": str(self.path / "apiserver.crt")}
+        context = {"cluster": "test", "user": "test", "namespace": "quorate"}
         config = {
             "clusters": [{"name": "test", "cluster": server}],
             "users": [{"name": "test", "user": {"token": "admin"}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "contexts": [{"name": "test", "context": context}],
             "current-context": "test",
         }
         self.kubeconfig = f"--kubeconfig={write_secret(self.path / 'kubeconfig', json.dumps(config))}"
         eventually(lambda: self.request("/readyz").ok)
-        controllers = "--controllers=statefulset,deployment,replicaset,daemonset"
+        controllers = f"--controllers={self.CONTROLLERS}"
         options = (self.kubeconfig, controllers, "--leader-elect=false", "--secure-port=0")
         self.controllers = Server([program("kube-controller-manager"), *options], self.path / "manager.log")
         self.pods: list[Pod] = []
