@@ -5,7 +5,7 @@ use crate::{
     notice::{Kind, Notice, Section},
     sheet::{Held, Sheet},
 };
-use quorate_types::{CodecError, GroupMember, Hash, Part, Reader, Writer};
+use quorate_types::{CodecError, GroupMember, Hash, Millis, Part, Reader, Writer};
 
 /// The most readers.
 pub const MAX_READERS: usize = 64;
@@ -40,12 +40,17 @@ pub fn in_force(sheet: &Sheet) -> Rule {
         .unwrap_or_default()
 }
 
+/// Returns the rank of the rule in force. A rule of a higher rank replaces it.
+#[must_use]
+pub fn rank_in_force(sheet: &Sheet) -> Option<(Millis, Hash)> {
+    rules(sheet).map(|(held, _)| rank(held)).max()
+}
+
 /// Returns the rules that a later one has replaced.
 #[must_use]
 pub fn replaced_rules(sheet: &Sheet) -> Vec<Hash> {
-    let ranks = || rules(sheet).map(|(held, _)| rank(held));
-    let latest = ranks().max();
-    ranks().filter(|own| Some(*own) < latest).map(|(_, hash)| hash).collect()
+    let (ranks, latest) = (rules(sheet).map(|(held, _)| rank(held)), rank_in_force(sheet));
+    ranks.filter(|own| Some(*own) < latest).map(|(_, hash)| hash).collect()
 }
 
 fn rules(sheet: &Sheet) -> impl Iterator<Item = (&Held, &Rule)> {

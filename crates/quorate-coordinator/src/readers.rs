@@ -13,6 +13,7 @@ use crate::{
 use quorate_board::{
     Section,
     call::{Call, Query},
+    readers,
 };
 use quorate_crypto::PublicKey;
 use quorate_host::sync::lock;
@@ -26,7 +27,7 @@ use quorate_rpc::{
     stated_memberships,
     v1::{ReadableRequest, ReadableResponse, Reader as Kind, readers_client::ReadersClient},
 };
-use quorate_types::{Format, KeyName, NodeIndex, Order};
+use quorate_types::{Format, Hash, KeyName, Millis, NodeIndex, Order};
 use std::{
     collections::{BTreeSet, HashSet},
     sync::{Arc, Mutex},
@@ -95,8 +96,8 @@ struct Named {
     clients: BTreeSet<PublicKey>,
     /// When the reading that listed them began.
     read: Option<Instant>,
-    /// Whether most nodes have answered any reading.
-    is_of_most: bool,
+    /// The rank of the rule that names them.
+    rank: Option<(Millis, Hash)>,
     /// When this coordinator last relayed a rule.
     posted: Option<Instant>,
 }
@@ -106,13 +107,16 @@ impl Named {
         self.read > self.posted
     }
 
-    /// Takes a list from the nodes. A minority may have missed a removal, so it names nobody anew.
-    fn take(&mut self, mut listed: BTreeSet<PublicKey>, is_of_most: bool, began: Instant) {
-        if !is_of_most && self.is_of_most {
-            listed.retain(|client| self.clients.contains(client));
+    /// Takes a rule from the nodes. A minority may have missed a change, so its rule must be a later one.
+    fn take(
+        &mut self,
+        listed: BTreeSet<PublicKey>,
+        rank: Option<(Millis, Hash)>,
+        is_of_most: bool,
+    ) {
+        if is_of_most || rank > self.rank {
+            (self.clients, self.rank) = (listed, rank);
         }
-        (self.clients, self.read) = (listed, Some(began));
-        self.is_of_most |= is_of_most;
     }
 }
 
@@ -151,9 +155,11 @@ impl Readers {
     pub(crate) fn name(&self, reading: &Reading, began: Instant) {
         let mut named = lock(&self.named);
         if !reading.by.is_empty() && named.read < Some(began) {
-            let rule = quorate_board::readers::in_force(&reading.sheet());
-            let is_of_most = 2 * reading.by.len() > self.nodes.cluster().roster().nodes.len();
-            named.take(rule.0.iter().map(|reader| reader.client).collect(), is_of_most, began);
+            let sheet = reading.sheet();
+            let listed = readers::in_force(&sheet).0.iter().map(|reader| reader.client).collect();
+            let is_of_most = 2 * reading.unheard().len() < reading.by.len() + reading.silent.len();
+            named.take(listed, readers::rank_in_force(&sheet), is_of_most);
+            named.read = Some(began);
         }
     }
 
@@ -481,22 +487,22 @@ mod tests {
     }
 
     #[test]
-    fn minority_brings_no_removed_reader_back() {
+    fn minority_changes_the_readers_only_with_a_later_rule() {
         let reader = quorate_crypto::IdentityKey::from_seed(&[1; 32]).public();
         let mut named = Named::default();
-        let mut is_named_after = |is_listed: bool, is_of_most| {
-            named.take(
-                is_listed.then_some(reader).into_iter().collect(),
-                is_of_most,
-                Instant::now(),
-            );
+        // The rules of odd times name the reader.
+        let mut is_named_after = |time: u64, is_of_most| {
+            let listed = (time % 2 == 1).then_some(reader).into_iter().collect();
+            named.take(listed, Some((Millis(time), Hash([0; 32]))), is_of_most);
             named.clients.contains(&reader)
         };
-        assert!(is_named_after(true, false), "a coordinator that starts in an outage");
-        assert!(!is_named_after(false, true));
-        assert!(!is_named_after(true, false));
-        assert!(is_named_after(true, true));
-        assert!(is_named_after(true, false));
+        assert!(is_named_after(1, false), "a coordinator that starts in an outage");
+        assert!(!is_named_after(2, true));
+        assert!(!is_named_after(1, false), "a minority that has missed the removal");
+        assert!(is_named_after(3, true));
+        assert!(is_named_after(2, false), "a minority that has missed the addition");
+        assert!(!is_named_after(4, false));
+        assert!(is_named_after(3, true), "most nodes hold no later rule");
     }
 
     #[test]
