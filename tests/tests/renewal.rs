@@ -306,6 +306,7 @@ fn archive_fails_until_it_has_the_former_log() {
     cluster.key("k");
     let (card, code) = prepare(&cluster, 1);
     ok(&run(&cluster, ALICE, &format!("cluster renew 1 {card} {code} --accept-no-spare --yes")));
+    ends(&archive(), 6, "is served once the old home is erased");
     ok(&administer(&cluster, 1, "erase-former"));
     ends(&archive(), 6, "entries of a former identity");
     let former = cluster.home("node-1/former-logs/.");

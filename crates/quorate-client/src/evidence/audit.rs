@@ -177,13 +177,16 @@ impl Client {
     /// has run in its home. Not a stable interface.
     #[doc(hidden)]
     pub async fn has_former_log(&self, identity: &PublicKey) -> bool {
-        self.former_log_size(identity).await.is_some()
+        matches!(self.former_log_size(identity).await, Ok(Some(_)))
     }
 
-    /// Returns the number of entries in a former identity's log, if a node serves it. Not a stable
-    /// interface.
+    /// Returns the number of entries in a former identity's log; `None` if no node keeps it. Not a
+    /// stable interface.
+    ///
+    /// # Errors
+    /// Fails if the node that may keep the log does not say.
     #[doc(hidden)]
-    pub async fn former_log_size(&self, identity: &PublicKey) -> Option<u64> {
+    pub async fn former_log_size(&self, identity: &PublicKey) -> Result<Option<u64>, Unread> {
         Logs::new(self, UseSelection::default()).former_size(identity).await
     }
 

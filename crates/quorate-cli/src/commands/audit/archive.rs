@@ -6,7 +6,6 @@ use crate::{
     io::output::{Progress, Render, count, joined},
 };
 use clap::Args;
-use futures_util::future::join_all;
 use quorate_audit::{TILE_WIDTH, Tile, TreeHead, VerifierKey, leaf_hash};
 use quorate_client::{
     Operator,
@@ -52,11 +51,13 @@ pub(crate) async fn run(cx: &Context, args: &AuditArchive) -> Result<Summary, Fa
         let log = ArchivedLog::new(&cluster, node, &args.dir);
         let extended = extend(&logs, node, &log).await;
         let former = cluster.departed().into_iter().filter(|old| old.index == node.index);
-        let former = former.filter(|_| extended.is_ok());
-        lacking.extend(join_all(former.map(|old| lack_of(&operator, old, &args.dir))).await);
+        // One at a time, because a node admits only a few searches at once.
+        for old in Vec::from_iter(former.filter(|_| extended.is_ok())) {
+            lacking.extend(lack_of(&operator, old, &args.dir).await);
+        }
         outcomes.push((log, extended));
     }
-    outcomes.extend(lacking.into_iter().flatten().map(|(log, lack)| (log, Err(lack))));
+    outcomes.extend(lacking.into_iter().map(|(log, lack)| (log, Err(lack))));
     Ok(Summary(outcomes))
 }
 
@@ -66,8 +67,14 @@ async fn lack_of(
     old: &NodeEntry,
     dir: &Path,
 ) -> Option<(ArchivedLog, Failure)> {
-    let size = Box::pin(operator.client().former_log_size(&old.identity)).await?;
     let log = ArchivedLog::new(&operator.cluster(), old, dir);
+    let size = match Box::pin(operator.client().former_log_size(&old.identity)).await {
+        Ok(size) => size?,
+        Err(unread) => {
+            let text = format!("the archive may lack a former identity's log: {}", unread.reason);
+            return Some((log, Failure::with_code(code::ATTENTION, text)));
+        }
+    };
     let head = TileFolder::open(&log.dir).head(&log.key).ok().flatten();
     // Under a budget, a node's home keeps the checkpoint of a former log without all of its entries.
     let tiles = Tile::added(0, head.map_or(0, |head| head.size)).filter(|tile| tile.level == 0);

@@ -122,7 +122,7 @@ impl Logs {
     }
 
     /// Asks for a former identity's log alone, and returns its size if it is there.
-    pub(super) async fn former_size(mut self, identity: &PublicKey) -> Option<u64> {
+    pub(super) async fn former_size(mut self, identity: &PublicKey) -> Result<Option<u64>, Unread> {
         let entry = self.cluster.entry_of(identity);
         let node = entry.map(|entry| Member { index: entry.index, identity: *identity });
         self.logs = Vec::from_iter(node.and_then(|node| self.former_log(node)));
@@ -131,7 +131,10 @@ impl Logs {
             true
         })
         .await;
-        self.logs.iter().find(|log| log.is_read())?.snapshot.map(|(size, _)| size)
+        match self.logs.pop().filter(|log| !log.is_gone) {
+            Some(Log { failure: Some((unread, _)), .. }) => Err(unread),
+            log => Ok(log.and_then(|log| log.snapshot).map(|(size, _)| size)),
+        }
     }
 
     /// Returns the logs of a period that have left the cluster, except those that this pass has read.
