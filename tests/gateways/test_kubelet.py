@@ -385,7 +385,6 @@ def test_keys_are_recovered_from_the_volumes(site: Site) -> None:
         site.upgrade(node)
     converse(call, *call)
     site.await_servers()
-    site.shell("shop", printed("kubectl rollout restart"))
     site.await_gateways()
     assert site.decrypt(ciphertext) == HELLO
 

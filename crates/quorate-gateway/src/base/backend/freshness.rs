@@ -100,6 +100,11 @@ enum Dispute {
 }
 
 impl Cached<'_> {
+    /// Returns whether too few members are left to confirm the entry, as after a recovery.
+    fn is_orphaned(&self) -> bool {
+        self.members.len() < self.threshold
+    }
+
     /// Returns whether a member signs something that changes what callers are told.
     fn misses(&self, mark: &Mark) -> bool {
         let misses_state = match self.state {
@@ -165,8 +170,9 @@ impl Freshness {
             self.reports.insert(node, Report { mark, asked: at });
             is_news
         } else {
-            // A rotation can give a key another committee.
-            let is_news = mark.version > cached.version;
+            // A rotation can give a key another committee, and so does a recovery.
+            let is_news = mark.version > cached.version
+                || (cached.is_orphaned() && mark.epoch > cached.epoch);
             self.elsewhere = self.elsewhere.max(mark.version);
             is_news
         };
@@ -273,6 +279,7 @@ impl Freshness {
     /// doubles, since a liar can claim anything for ever.
     fn retry(&self, cached: &Cached<'_>, pause: Duration) -> Option<Duration> {
         let is_open = self.elsewhere > cached.version
+            || cached.is_orphaned()
             || self.count(|mark| cached.lags(mark)) > 0
             || self.count(|mark| cached.differs(mark)) >= cached.threshold;
         is_open.then(|| (pause * (1_u32 << self.lookups.min(20))).min(LONGEST_NEWS_RETRY))

@@ -189,3 +189,18 @@ fn only_nodes_that_never_had_news_excuse_polling() {
         assert_eq!((scene.pass(11, &[4, 5]), scene.freshness.verdict), (10, verdict));
     }
 }
+
+#[test]
+fn key_whose_members_have_left_is_looked_up() {
+    let mut scene = Scene::new();
+    assert_eq!(scene.pass(2, &ALL), 0);
+    // No node of a recovered cluster says anything about a key that it has lost.
+    scene.cached.members.clear();
+    assert_eq!(scene.pass(2, &ALL), 1);
+    assert!(scene.pass(40, &ALL) < 8, "the pauses grow");
+    scene.freshness.end_lookup(scene.now, scene.now);
+    scene.sign(&[1], &mark(1));
+    assert!(!scene.freshness.is_due);
+    scene.sign(&[1], &Mark { epoch: 2, ..mark(1) });
+    assert!(scene.freshness.is_due);
+}
