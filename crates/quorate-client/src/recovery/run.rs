@@ -69,7 +69,8 @@ pub struct Recovered {
     pub incomplete: BTreeSet<NodeIndex>,
     /// The dealers whose values these nodes have rejected.
     pub suspects: BTreeMap<String, BTreeSet<NodeIndex>>,
-    /// The papers and orders that nodes have refused, and that no key depends on.
+    /// The papers and orders that nodes have refused, and the coordinators without the roster. No key
+    /// depends on them.
     pub warnings: Vec<String>,
     /// The nodes that have not signed that their receiving key is erased; `None` while it is needed.
     pub receiving: Option<BTreeSet<NodeIndex>>,
@@ -128,7 +129,8 @@ impl Dealings {
         }
         let absent = setup::bring_roster(operator, recovery, allow_absent, &mut progress).await?;
         let nodes = Arc::new(NewNodes::new(operator, absent));
-        let mut warnings = setup::bring_papers(&nodes, recovery).await?;
+        let mut warnings = setup::reach_coordinators(operator).await;
+        warnings.extend(setup::bring_papers(&nodes, recovery).await?);
         warnings.extend(setup::bring_orders(&nodes, recovery, allow_absent, &mut progress).await?);
         if let Some(posting) = self.unexpired.post(operator, recovery).await?.first() {
             let text = format!("too few nodes take the earlier freeze or veto {}", posting.short());

@@ -8,9 +8,11 @@ use crate::{
         new_nodes::NewNodes,
         progress::{Meter, Observer, Step},
     },
-    timing::{NEW_NODES_GRACE, NEW_NODES_POLL_INTERVAL, NEW_NODES_TIMEOUT, now},
+    timing::{CALL_TIMEOUT, NEW_NODES_GRACE, NEW_NODES_POLL_INTERVAL, NEW_NODES_TIMEOUT, now},
 };
+use futures_util::future::join_all;
 use quorate_recovery::{Call, Paper, Recovery, Reply};
+use quorate_rpc::Deadline;
 use quorate_types::{
     Action, Hash, NodeIndex, Revised, Roster, VerifiedOrder, order::order_hash, text::one_line,
 };
@@ -48,6 +50,24 @@ pub(super) async fn bring_roster(
         }
         sleep(NEW_NODES_POLL_INTERVAL).await;
     }
+}
+
+/// Delivers the roster to every coordinator, since one that waits for the old nodes never learns it.
+/// Returns a warning for each that has not taken it.
+pub(super) async fn reach_coordinators(operator: &Operator) -> Vec<String> {
+    let (cluster, links) = (operator.cluster(), operator.links());
+    let later = cluster.chain().get(1..).unwrap_or_default();
+    let calls = links.orders.iter().map(|api| api.put_roster(later, Deadline::after(CALL_TIMEOUT)));
+    let answers = join_all(Vec::from_iter(calls)).await;
+    let mut lacking = BTreeSet::from_iter(links.orders.iter().map(|api| &api.party));
+    // One address can have several links, for each key that may answer there.
+    for (api, answer) in links.orders.iter().zip(answers) {
+        if answer.is_ok_and(|(version, _)| version >= cluster.roster().version) {
+            lacking.remove(&api.party);
+        }
+    }
+    let advice = "once it runs, repeat `quorate recovery run`, or it serves nobody";
+    lacking.iter().map(|party| format!("{party} has not taken the new roster: {advice}")).collect()
 }
 
 /// Refuses a recovery whose roster version is taken. A surviving coordinator may know a roster that
