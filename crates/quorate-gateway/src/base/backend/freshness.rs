@@ -282,7 +282,10 @@ impl Freshness {
             || cached.is_orphaned()
             || self.count(|mark| cached.lags(mark)) > 0
             || self.count(|mark| cached.differs(mark)) >= cached.threshold;
-        is_open.then(|| (pause * (1_u32 << self.lookups.min(20))).min(LONGEST_NEWS_RETRY))
+        // New members list their changes under the key's own name, so an alias gets no news.
+        let is_unheard = cached.is_orphaned() && cached.alias_of.is_some();
+        let longest = if is_unheard { STALE_AFTER } else { LONGEST_NEWS_RETRY };
+        is_open.then(|| (pause * (1_u32 << self.lookups.min(20))).min(longest))
     }
 
     fn count(&self, is_meant: impl Fn(&Mark) -> bool) -> usize {

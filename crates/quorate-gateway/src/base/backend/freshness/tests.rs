@@ -203,4 +203,7 @@ fn key_whose_members_have_left_is_looked_up() {
     assert!(!scene.freshness.is_due);
     scene.sign(&[1], &Mark { epoch: 2, ..mark(1) });
     assert!(scene.freshness.is_due);
+    scene.cached.alias_of = Some(Box::leak(Box::new("key".parse().unwrap())));
+    scene.pass(60, &ALL);
+    assert_eq!(scene.pass(60, &ALL), 10, "an alias is looked up every 30 s");
 }
