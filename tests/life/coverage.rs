@@ -56,6 +56,11 @@ impl Coverage {
                     before.subjects(decision).into_iter().map(|subject| (subject, decision)),
                 );
             }
+            Step::Together(one, other) => {
+                self.count(Step::Inbox(one), before);
+                self.count(Step::Inbox(other), &before.after(one));
+            }
+            Step::Disturbed(decision, _) => self.count(Step::Inbox(decision), before),
             Step::Apply(_) => {
                 let mut state = before.clone();
                 for decision in before.forecast(before.file()).unwrap_or_default().decisions {

@@ -4,12 +4,13 @@
 //! So features meet that an even choice among all steps would seldom bring together.
 
 mod candidates;
+mod concurrency;
 mod edits;
 mod procedures;
 
 use crate::{
     model::{HISTORY, Model},
-    step::{Confirm, Course, Decision, Kind, Nodes, Scheme, Setting, Step},
+    step::{Confirm, Course, Decision, Extra, Kind, Nodes, Scheme, Setting, Step},
 };
 use candidates::{courses, decisions};
 use rand::{
@@ -92,6 +93,9 @@ impl Generator {
             Scheme::Rsa if seed % 18 >= 9 => Scheme::RsaOaep,
             scheme => scheme,
         };
+        // These periods are prime to the others too.
+        let extras = [(Extra::SecondCoordinator, seed % 7 < 3), (Extra::Traffic, seed % 11 < 6)];
+        let extras = extras.into_iter().filter(|(_, has)| *has && seed >= FIRST_STAGED);
         Self {
             rng,
             themes,
@@ -99,7 +103,7 @@ impl Generator {
             has_plans: seed % 5 >= 2,
             has_stages: seed >= FIRST_STAGED,
             vetoed: Vec::new(),
-            queued: VecDeque::new(),
+            queued: extras.map(|(extra, _)| Step::With(extra)).collect(),
             left: steps,
             scheme,
         }
@@ -117,7 +121,8 @@ impl Generator {
             self.queued = self.work_on_file(model).into();
         }
         let step = self.queued.pop_front().unwrap_or_else(|| self.draw(model));
-        self.left -= u64::from(!step.is_edit());
+        let step = if self.has_stages { self.complicate(step, model) } else { step };
+        self.left -= u64::from(!step.is_edit() && !matches!(step, Step::With(_)));
         // After a large change, people ask whether all is well.
         let is_large = match step {
             Step::Inbox(decision) => decision.is_roster() || decision == Decision::StartBackups,
@@ -263,6 +268,10 @@ impl Generator {
                 u32::from(self.has_stages) * 120 * FAVOURED,
                 withdrawals.map(Step::Rollback).collect(),
             ),
+            (
+                u32::from(model.has_second_coordinator) * 60 * FAVOURED,
+                vec![Step::StopCoordinator, Step::StartCoordinator],
+            ),
         ]
     }
 }
@@ -334,17 +343,22 @@ fn theme(step: Step) -> Option<Theme> {
 
 /// Returns the step that a printed line names, if it is possible.
 pub(crate) fn parse(line: &str, model: &Model) -> Option<Step> {
-    let kinds = Kind::ALL.iter().filter(|kind| line.contains(&format!("({kind:?}")));
+    let kinds = Kind::ALL.iter().filter(|kind| line.contains(&format!("{kind:?}")));
     let mut online = model.clone();
     online.away = Nodes::default();
     let decisions =
         kinds.flat_map(|kind| [decisions(*kind, model), decisions(*kind, &online)].concat());
+    let decisions = Vec::from_iter(decisions.filter(|named| line.contains(&format!("{named:?}"))));
     let events =
         Generator::new(FIRST_STAGED, 0).events(model).into_iter().flat_map(|(_, steps)| steps);
     let ways =
         |decision| WAYS.map(|(way, _)| way(decision)).into_iter().chain([Step::Edit(decision)]);
     let mut steps = decisions
+        .iter()
+        .copied()
         .flat_map(ways)
+        .chain(concurrency::all(&decisions, model))
+        .chain([Extra::SecondCoordinator, Extra::Traffic].map(Step::With))
         .chain(events)
         .chain(procedures::all(model))
         .chain([Step::Rewrite, Step::ExportFile, Step::MakeAuthoritative])

@@ -18,7 +18,7 @@ const _: fn(&Action) -> &[Kind] = |action| match action {
     Action::RevokeClient { .. } => &[Revoke],
     Action::SetAccess(_) => &[Grant, AddCaller, Ungrant],
     Action::SetGroup(_) => &[Join, Leave],
-    // A life has one coordinator, so no chain forks. See `tests/tests/forks.rs`.
+    // No two operators decide about one subject at once, so no chain forks. See `tests/tests/forks.rs`.
     Action::ResolveFork(_) => &[],
 };
 

@@ -4,8 +4,10 @@ mod access;
 mod checks;
 mod cluster_file;
 mod commands;
+mod concurrency;
 mod confirmation;
 mod doctor;
+mod gateway;
 mod health;
 mod history;
 mod machines;
@@ -25,7 +27,7 @@ use crate::{
     coverage::Coverage,
     failure::{Check, Failure, Result},
     model::{MONTH, Model, WAIT},
-    step::{Course, Decision, Source, Step, User},
+    step::{Course, Decision, Extra, Source, Step, User},
     world::{
         World, is_earlier_release,
         users::{Application, Data},
@@ -50,6 +52,7 @@ pub(crate) struct Life {
     applications: BTreeMap<User, Application>,
     /// The applications' data, by the birth of its version.
     data: BTreeMap<usize, Data>,
+    gateway: Option<gateway::Gateway>,
     /// `NAME=KEY` of each client.
     identities: BTreeMap<String, String>,
     /// The IDs of the decisions that wait.
@@ -63,6 +66,8 @@ pub(crate) struct Life {
     past: history::Past,
     /// The papers of each recovery so far.
     recoveries: Vec<recovery::Papers>,
+    /// The command of the recovery that the offline coordinator has missed.
+    missed_run: Option<String>,
     /// `Eve` is or was the reader.
     has_had_reader: bool,
     runtime: Runtime,
@@ -82,6 +87,7 @@ impl Life {
             unchecked: 0,
             applications: [].into(),
             data: [].into(),
+            gateway: None,
             identities: [].into(),
             waiting: Vec::new(),
             expected: Vec::new(),
@@ -90,6 +96,7 @@ impl Life {
             notes: renewal::Notes::default(),
             past: history::Past::default(),
             recoveries: Vec::new(),
+            missed_run: None,
             has_had_reader: false,
         };
         life.model.is_earlier_release = is_earlier_release();
@@ -121,7 +128,9 @@ impl Life {
             self.call_off_replacement(node)?;
         }
         if !step.is_edit() {
+            self.tend_gateway()?;
             self.check_after(step, &before)?;
+            self.note_traffic(step, &before)?;
         }
         self.coverage.count(step, &before);
         Ok(())
@@ -132,6 +141,8 @@ impl Life {
             Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
                 self.decide(step, decision)
             }
+            Step::Together(one, other) => self.decide_together([one, other]),
+            Step::Disturbed(decision, trouble) => self.decide_in_trouble(decision, trouble),
             Step::Plan(_) => {
                 self.model.revise(step);
                 self.apply(Course::Smooth)
@@ -167,8 +178,21 @@ impl Life {
             }
             Step::Start(node) => self.start(node),
             Step::RestartCoordinator => {
-                self.world.restart_server("coordinator");
+                self.world.restart_server(self.coordinator());
                 self.wait_for_nodes()
+            }
+            Step::StopCoordinator => {
+                self.world.stop_server("coordinator");
+                self.model.foresee(step);
+                self.wait_for_nodes()
+            }
+            Step::StartCoordinator => self.start_coordinator(),
+            Step::With(extra) => {
+                self.model.foresee(step);
+                match extra {
+                    Extra::SecondCoordinator => self.add_coordinator(),
+                    Extra::Traffic => self.start_traffic(),
+                }
             }
             Step::Wait => self.wait(),
             Step::Month => self.month(),

@@ -352,6 +352,18 @@ fn history_outlives_renewals_replacement_and_restore() {
     passes("history");
 }
 
+#[test]
+#[ignore = "ci"]
+fn coordinators_and_gateway_follow_a_recovery() {
+    passes("failover");
+}
+
+#[test]
+#[ignore = "long"]
+fn returning_coordinator_gets_the_roster_of_a_recovery() {
+    passes("missed-recovery");
+}
+
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
 #[ignore = "ci"]

@@ -1,6 +1,7 @@
 //! The reference model: which keys exist, where their shares are, who may use them, and what waits.
 //! It follows the manual, and uses no code of the product.
 
+mod concurrency;
 mod decide;
 mod events;
 mod file;
@@ -42,6 +43,10 @@ pub(crate) struct Model {
     pub(crate) now: Hours,
     pub(crate) nodes: Nodes,
     pub(crate) away: Nodes,
+    pub(crate) has_second_coordinator: bool,
+    /// The first coordinator is offline.
+    pub(crate) is_coordinator_away: bool,
+    pub(crate) has_traffic: bool,
     /// The indices that were ever in the roster.
     indices: Nodes,
     /// The number of rosters that operators have submitted.
@@ -305,8 +310,13 @@ impl Model {
 
     /// Returns whether every node runs, and has its shares.
     pub(crate) fn is_whole(&self) -> bool {
-        self.away.count() == 0
-            && self.living().all(|(name, _, v)| self.serving(name, v) == v.committee.nodes)
+        self.most_missing() == 0
+    }
+
+    /// Returns the most nodes that the roster or one version is not known to have in service.
+    pub(crate) fn most_missing(&self) -> usize {
+        let gaps = self.living().map(|(name, _, v)| v.committee.nodes.minus(self.serving(name, v)));
+        gaps.map(Nodes::count).fold(self.away.count(), usize::max)
     }
 
     /// Returns the members that are known to answer for a version.

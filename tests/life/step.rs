@@ -4,7 +4,7 @@ mod setting;
 mod stages;
 
 pub(crate) use setting::Setting;
-pub(crate) use stages::{Choice, Duty, Phase, Source, Stage, Victim};
+pub(crate) use stages::{Choice, Duty, Extra, Phase, Source, Stage, Trouble, Victim};
 
 use std::fmt;
 
@@ -13,6 +13,10 @@ use std::fmt;
 pub(crate) enum Step {
     /// One operator proposes it, and another approves it.
     Inbox(Decision),
+    /// Two operators each propose one at the same time, and then approve the other's.
+    Together(Decision, Decision),
+    /// Its approval meets trouble. Operators repeat a command that has failed.
+    Disturbed(Decision, Trouble),
     /// Two operators sign its file, and submit it.
     File(Decision),
     /// Operators bring the cluster's file up to date, make one edit, and apply it.
@@ -57,6 +61,11 @@ pub(crate) enum Step {
     Stop(Node),
     Start(Node),
     RestartCoordinator,
+    /// The first of two coordinators is killed.
+    StopCoordinator,
+    StartCoordinator,
+    /// The cluster gets this before its first key.
+    With(Extra),
     /// A cooling-off time passes.
     Wait,
     /// A cooling-off time passes, and then forty days.

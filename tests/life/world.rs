@@ -1,12 +1,14 @@
 //! The real cluster: processes of nodes and a coordinator, and the commands that people run.
 
 pub(crate) mod time;
+pub(crate) mod traffic;
 pub(crate) mod users;
 
 use crate::{
     failure::{Check, Failure, Result, ensure},
     step::Node,
 };
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{
     cell::RefCell,
@@ -17,6 +19,7 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
+    sync::{Arc, Mutex},
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -33,6 +36,8 @@ pub(crate) struct World {
     servers: BTreeMap<String, Process>,
     /// Keeps other tests away from the servers' ports.
     ports: RefCell<Vec<TcpSocket>>,
+    /// Traffic holds this during each call, and the test while it awaits idle servers or moves the clock.
+    pub(crate) turn: Arc<Mutex<()>>,
     pub(crate) dir: TempDir,
 }
 
@@ -60,6 +65,7 @@ impl World {
             clock: Clock::new(dir.path()),
             servers: [].into(),
             ports: RefCell::default(),
+            turn: Arc::default(),
             dir,
         };
         world.run("quorate cluster init --local 5 --threshold 3 --operators 3 --coordinators 1 --dir c").ok()?;
@@ -138,13 +144,21 @@ impl World {
     }
 
     pub(crate) fn start_server(&mut self, home: &str) {
-        let program = if home == "coordinator" { "coordinator" } else { "node" };
+        let program = if home.starts_with("coordinator") { "coordinator" } else { "node" };
         if program == "node" {
             let settings = format!("folder = '../{ARCHIVES}'\ninterval_seconds = 5\n");
             fs::write(self.path(home).join("archive.toml"), settings).expect("a scratch file");
         }
-        self.servers
-            .insert(home.into(), self.spawn(&format!("quorate-{program} run --home {home}")));
+        self.start_as(home, &format!("quorate-{program} run --home {home}"));
+    }
+
+    /// Starts a server, which [`Self::stop_server`] then knows by this name.
+    pub(crate) fn start_as(&mut self, name: &str, line: &str) {
+        self.servers.insert(name.into(), self.spawn(line));
+    }
+
+    pub(crate) fn server(&self, name: &str) -> Option<&Process> {
+        self.servers.get(name)
     }
 
     /// Kills a server, if it runs.
@@ -205,14 +219,20 @@ impl World {
     /// Lets time pass, and the servers do what is then due.
     pub(crate) fn pass(&self, seconds: u64) {
         // A jump would make the calls time out that are under way.
-        self.wait_until_idle();
+        let _turn = self.turn.lock().expect("no panic");
+        self.settle();
         self.note(&format!("{seconds} seconds pass"));
         self.clock.advance(seconds);
         thread::sleep(Duration::from_millis(50));
-        self.wait_until_idle();
+        self.settle();
     }
 
     pub(crate) fn wait_until_idle(&self) {
+        let _turn = self.turn.lock().expect("no panic");
+        self.settle();
+    }
+
+    fn settle(&self) {
         let (begun, mut idle) = (Instant::now(), 0);
         while idle < 3 && begun.elapsed() < Duration::from_secs(10) {
             idle = if self.servers.values().any(Process::is_busy) { 0 } else { idle + 1 };
@@ -255,6 +275,12 @@ impl Process {
         Ok(writeln!(self.child.stdin.take().expect("it asks questions"), "{line}")?)
     }
 
+    /// Suspends it, or lets it go on.
+    pub(crate) fn cut_off(&self, is_cut_off: bool) {
+        let signal = if is_cut_off { Signal::STOP } else { Signal::CONT };
+        kill_process(Pid::from_child(&self.child), signal).expect("a child takes signals");
+    }
+
     pub(crate) fn kill(&mut self) {
         self.child.kill().expect("a child can be killed");
     }
@@ -287,6 +313,11 @@ impl Ran {
             Check::Command,
             format!("`{line}` exits with {code}, not {codes:?}: {last}"),
         ))
+    }
+
+    /// Returns whether a recovery's run warns of a coordinator without the roster.
+    pub(crate) fn misses_coordinator(&self) -> bool {
+        list(&self.json()["warnings"]).any(|line| text(line).contains("not taken the new roster"))
     }
 
     pub(crate) fn json(&self) -> Value {

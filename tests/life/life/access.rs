@@ -115,6 +115,16 @@ impl Life {
                 match refusal {
                     Some(why) => {
                         ensure!(result.is_err(), Breach, "{user:?} is served in spite of {why:?}");
+                        // The members that are offline may be a quorum, which would serve.
+                        let is_open = version.committee.nodes.minus(current).count()
+                            >= version.committee.threshold;
+                        let is_refused = is_open || result.as_ref().is_err_and(is_refusal);
+                        ensure!(
+                            is_refused,
+                            Refused,
+                            "for {why:?}, {user:?} gets {}",
+                            shown(&result)
+                        );
                     }
                     None => {
                         ensure!(
@@ -165,6 +175,14 @@ impl Life {
             }
         }
         Ok(())
+    }
+}
+
+/// An outage or a result that does not verify is no refusal.
+fn is_refusal(error: &Error) -> bool {
+    match error {
+        Error::Party { fault, .. } => fault.kind.is_decision(),
+        _ => matches!(error, Error::Refused { .. } | Error::UnknownKey { .. }),
     }
 }
 

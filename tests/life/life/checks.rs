@@ -60,7 +60,9 @@ impl Life {
         self.eventually(Self::check_shares)?;
         self.eventually(|life| life.check_access(&Name::ALL))?;
         self.eventually(Self::check_stores)?;
+        self.eventually(Self::check_gateway)?;
         self.eventually(Self::check_status)?;
+        self.eventually(Self::check_custody)?;
         if self.has_had_reader {
             self.eventually(Self::check_reader)?;
         }
@@ -72,7 +74,7 @@ impl Life {
 fn follows_roster(step: Step) -> bool {
     use Decision::{Drain, RenewNode, Repair};
     match step {
-        Step::Inbox(decision) | Step::File(decision) => {
+        Step::Inbox(decision) | Step::File(decision) | Step::Disturbed(decision, _) => {
             matches!(decision, RenewNode(_) | Repair | Drain(..))
         }
         _ => matches!(step, Step::Renewal(_) | Step::Kill(_) | Step::Wait),
@@ -97,15 +99,16 @@ fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
         Renewal(Stage::Prepare(_) | Stage::Propose | Stage::Invite(_) | Stage::Reject) => {
             return Some(Vec::new());
         }
-        Stop(_) | Start(_) | RestartCoordinator | Renewal(_) | Admin(..) | Stall(_) | Plan(_)
-        | Apply(_) => {
+        Stop(_) | Start(_) | RestartCoordinator | StopCoordinator | StartCoordinator
+        | Renewal(_) | Admin(..) | Stall(_) | Plan(_) | Apply(_) | Together(..) => {
             return Some(Name::ALL.into());
         }
         Unsubmitted(_) | Withdrawn(_) | Fetch | Rewrite | ExportFile | Edit(_) | Omit(_)
-        | Revert(_) | MakeAuthoritative | Check | Doctor | MistypeBackups | Erase(_) => {
+        | Revert(_) | MakeAuthoritative | Check | Doctor | MistypeBackups | Erase(_) | With(_) => {
             return Some(Vec::new());
         }
-        Wait | Month | Rollback(_) | Rescue(_) | Restore(_) | Recovery(_) | Kill(_) => return None,
+        Wait | Month | Rollback(_) | Rescue(_) | Restore(_) | Recovery(_) | Kill(_)
+        | Disturbed(..) => return None,
     };
     let subjects = before.subjects(decision);
     let is_affected = |name: &Name| {

@@ -23,6 +23,7 @@ impl Life {
             self.step(step)?;
         }
         self.check_all()?;
+        self.end_traffic()?;
         self.world.note("==== advice");
         let mut followed = Vec::new();
         while let Some(finding) = self.eventually(|life| life.next_warning(&followed))? {
@@ -33,6 +34,7 @@ impl Life {
             followed.push(finding);
         }
         self.eventually(Self::check_data)?;
+        self.eventually(Self::check_receipts)?;
         self.check_history()
     }
 
@@ -40,8 +42,8 @@ impl Life {
     fn next_relief(&self) -> Option<Step> {
         let model = &self.model;
         let erasures = model.unerased.minus(model.successors()).iter().map(Step::Erase);
-        let starts =
-            model.away.iter().map(Step::Start).chain(erasures).chain(self.reliefs_of_procedures());
+        let starts = model.away.iter().map(Step::Start).chain([Step::StartCoordinator]);
+        let starts = starts.chain(erasures).chain(self.reliefs_of_procedures());
         let waits = model.stuck().map(Step::Veto).into_iter().chain(
             model
                 .waiting

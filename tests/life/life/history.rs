@@ -19,10 +19,13 @@ pub(super) struct Past {
 }
 
 impl Life {
-    pub(super) fn note_freeze(&mut self, decision: Decision) {
+    pub(super) fn note_freeze_by(&mut self, decision: Decision, author: &str) {
         if let Decision::Freeze(target) | Decision::FreezeAlone(target) = decision {
-            let [author, _] = self.homes(Some(decision));
-            *self.past.freezes.entry((format!("reason: {target:?}"), author)).or_default() += 1;
+            *self
+                .past
+                .freezes
+                .entry((format!("reason: {target:?}"), author.into()))
+                .or_default() += 1;
         }
     }
 

@@ -1,14 +1,16 @@
-//! What happens on the servers' machines: starts, kills, erasures, canaries and local freezes.
+//! What happens on the servers' machines: starts, erasures, canaries and local freezes.
 
 use super::Life;
 use crate::{
-    failure::Result,
+    failure::{Result, ensure},
     model::CANARY,
-    step::{Decision, Duty, Node, Step, Victim},
+    step::{Decision, Duty, Node, Step},
 };
 
 /// The reason of each administrator's freeze.
 pub(super) const LOCAL_REASON: &str = "injunction";
+/// The home of the second coordinator.
+const SECOND: &str = "coordinator-2";
 
 impl Life {
     pub(super) fn start(&mut self, node: Node) -> Result {
@@ -29,19 +31,40 @@ impl Life {
         Ok(())
     }
 
-    /// Kills a process after some of the writes that a command causes. A server then starts again.
-    pub(super) fn kill_during(&mut self, home: &str, line: &str, victim: Victim) -> Result {
-        let mut command = self.world.spawn(&format!("quorate --home {home} {line}"));
-        let watched = self.model.running().iter().next().expect("a node runs");
-        self.world.await_writes(&format!("node-{watched}"), 1 + self.steps.len() % 8, &mut command);
-        match victim {
-            Victim::Command => command.kill(),
-            Victim::Coordinator => self.world.restart_server("coordinator"),
-            Victim::Node(node) => self.world.restart_server(&format!("node-{node}")),
+    /// Returns the home of the first coordinator that runs.
+    pub(super) fn coordinator(&self) -> &'static str {
+        if self.model.is_coordinator_away { SECOND } else { "coordinator" }
+    }
+
+    /// If it has missed a recovery, operators repeat that command, as its warning has told them.
+    pub(super) fn start_coordinator(&mut self) -> Result {
+        self.world.start_server("coordinator");
+        self.model.foresee(Step::StartCoordinator);
+        if let Some(line) = self.missed_run.take().filter(|_| !self.model.is_down()) {
+            self.eventually(|life| {
+                let ran = life.world.quorate(&life.operator(), &line);
+                ensure!(!ran.misses_coordinator(), Command, "it is still missed: {ran:?}");
+                ran.ok()
+            })?;
         }
-        self.world.finish(command);
-        // The roster may be in effect or not, and so may a replacement serve.
-        self.wait_for_nodes_except(self.model.dead_node())
+        self.wait_for_nodes()
+    }
+
+    pub(super) fn add_coordinator(&mut self) -> Result {
+        let (address, operator) = (self.world.address()?, self.operator());
+        let init =
+            format!("init --home {SECOND} --name {SECOND} {address} --public-out second.card");
+        self.world.run(&format!("quorate-coordinator {init}")).ok()?;
+        self.order("cluster coordinator add --coordinator-file second.card")?.ok()?;
+        self.give_roster(&operator, SECOND)?;
+        self.world.start_server(SECOND);
+        // Each party has to see the roster before the first coordinator fails.
+        let homes = self.identities.keys().map(String::as_str);
+        for home in homes.chain(["client", "operator-1", "operator-3"]) {
+            self.give_roster(&operator, home)?;
+        }
+        self.applications.clear();
+        self.open_applications()
     }
 
     /// The erasure must be refused while a key has not moved.

@@ -41,8 +41,8 @@ impl Life {
             self.waiting.push((decision, id));
         }
         self.expect(decision, id, is_announced);
-        self.note_freeze(decision);
-        let [_, submitter] = self.homes(Some(decision));
+        let [author, submitter] = self.homes(Some(decision));
+        self.note_freeze_by(decision, &author);
         self.model.decide(decision, is_holders);
         if decision == StartBackups {
             self.generation = self.steps.len();
@@ -53,11 +53,19 @@ impl Life {
         Ok(())
     }
 
-    /// Returns the exit codes of a decision that takes effect. Its proof may need absent nodes.
+    /// Returns the exit codes of a decision that takes effect. Its proof can do without one node.
     pub(super) fn done(&self, decision: Decision) -> &'static [i32] {
         let is_ceremony = matches!(self.model.subjects(decision)[..], [Subject::Shares(_), ..])
             && !matches!(decision, Export(_) | CloseExport(_));
-        if self.model.is_whole() || is_ceremony { &[0] } else { &[0, UNPROVEN] }
+        let needs_all =
+            decision.is_about_halt() || matches!(decision, RequireApproval(..) | EndApproval(..));
+        let can_spare = !needs_all && self.model.most_missing() == 1;
+        if can_spare || is_ceremony { &[0] } else { self.done_by_all() }
+    }
+
+    /// The same for a veto, a halt, an approval rule, and a plan, which may have any of them.
+    pub(super) fn done_by_all(&self) -> &'static [i32] {
+        if self.model.is_whole() { &[0] } else { &[0, UNPROVEN] }
     }
 
     pub(super) fn homes(&self, decision: Option<Decision>) -> [String; 2] {
@@ -77,7 +85,11 @@ impl Life {
     }
 
     pub(super) fn approve(&self, home: &str, id: &str) -> Ran {
-        self.world.quorate(home, &format!("order approve {id} --yes {}", self.loss_consent()))
+        self.world.quorate(home, &self.approval(id))
+    }
+
+    pub(super) fn approval(&self, id: &str) -> String {
+        format!("order approve {id} --yes {}", self.loss_consent())
     }
 
     /// Returns the ID in the inbox, and the last command.
@@ -263,7 +275,7 @@ impl Life {
         let home = format!("operator-{}", self.model.operators[2]);
         self.world
             .quorate(&home, &format!("order veto {id} --reason unasked"))
-            .exits(self.done(Seal))
+            .exits(self.done_by_all())
             .map(drop)
     }
 

@@ -40,7 +40,7 @@ impl Life {
         let id = proposed.order().ok().filter(|_| proposed.json()["stage"] == "open");
         // Otherwise the command has also continued an earlier plan.
         if self.model.unborn.is_empty() {
-            proposed.exits(self.done(Seal))?;
+            proposed.exits(self.done_by_all())?;
             let is_needed = plan.decisions.iter().any(|decision| self.is_certain(*decision));
             ensure!(id.is_some() || !is_needed, Drift, "nothing is proposed for {plan:?}");
             if let Some(id) = &id {
@@ -62,7 +62,7 @@ impl Life {
         match course {
             Course::Crash(node) => self.approve_during_crash(&plan, node)?,
             _ if plan.is_staged => {
-                self.apply_as(1).exits(&[self.done(Seal), &[WAITS]].concat())?;
+                self.apply_as(1).exits(&[self.done_by_all(), &[WAITS]].concat())?;
                 self.eventually(|life| life.check_interim(&plan))?;
                 self.see_through(&plan)?;
             }
@@ -71,7 +71,7 @@ impl Life {
         self.expect_plan(&plan);
         self.model.take_plan(&plan, course);
         if !is_proven && let Some(ran) = self.release_gains(&plan)? {
-            ran.exits(self.done(Seal))?;
+            ran.exits(self.done_by_all())?;
         }
         self.eventually(|life| life.check_applied(&plan))?;
         self.end_guards(&plan)
@@ -126,7 +126,7 @@ impl Life {
                 &[WAITS, UNPROVEN]
             }
             Some(_) => &[WAITS],
-            None if plan.blocked.is_empty() => self.done(Seal),
+            None if plan.blocked.is_empty() => self.done_by_all(),
             None if self.model.unborn.is_empty() => &[FAILED, UNPROVEN],
             None => &[0, FAILED, UNPROVEN],
         })?;
@@ -193,7 +193,7 @@ impl Life {
             if ran.code == UNPROVEN {
                 ran = self.release_gains(plan)?.unwrap_or(ran);
             }
-            let ran = ran.exits(&[self.done(Seal), &[WAITS]].concat())?;
+            let ran = ran.exits(&[self.done_by_all(), &[WAITS]].concat())?;
             if ran.code != WAITS && list(&ran.json()["waiting"]).next().is_none() {
                 break;
             }

@@ -223,7 +223,13 @@ impl Life {
         if let Some(victim) = victim {
             self.kill_during(&planner, &line, victim)?;
         }
-        self.eventually(|life| life.world.quorate(&planner, &line).ok())?;
+        self.eventually(|life| {
+            let ran = life.world.quorate(&planner, &line).ok()?;
+            let is_true = ran.misses_coordinator() == life.model.is_coordinator_away;
+            ensure!(is_true, Command, "the warning about coordinators is wrong: {ran:?}");
+            Ok(())
+        })?;
+        self.missed_run = self.model.is_coordinator_away.then_some(line);
         self.follow_committees()?;
         self.model.foresee(victim.map_or(Step::Recovery(Phase::Run), Step::Kill));
         self.expected.push(("recovery", None));

@@ -196,6 +196,21 @@ impl Life {
         Ok(())
     }
 
+    /// `who-owns` shows the committee and the group's grant of one key, which changes from step to step.
+    pub(super) fn check_custody(&mut self) -> Result {
+        let mut keys = self.model.keys.iter().filter(|(_, key)| key.deletion.is_none()).cycle();
+        let Some((name, key)) = keys.nth(self.steps.len()) else { return Ok(()) };
+        let report = self.world.quorate(&self.operator(), &format!("who-owns {name}")).ok()?.json();
+        let has_group = list(&report["access"]["grants"]).any(|grant| grant["group"] == "web");
+        ensure!(
+            (committee(&report), has_group)
+                == (key.newest().committee, key.grants.contains(&Grantee::Group)),
+            Status,
+            "the owners of {name} are {report}"
+        );
+        Ok(())
+    }
+
     /// Only a roster needs an operator once it has waited.
     pub(super) fn check_nothing_is_due(&mut self) -> Result {
         for order in list(&self.read("order waiting")?["orders"]) {

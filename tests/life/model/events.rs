@@ -1,13 +1,23 @@
 //! What each step does, and what time does.
 
 use super::{Hours, MONTH, Model, WAIT, Waiting};
-use crate::step::{Course, Decision, Name, Node, Phase, Source, Stage, Step, Victim};
+use crate::step::{Course, Decision, Extra, Name, Node, Phase, Source, Stage, Step, Victim};
 
 impl Model {
     /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
     pub(crate) fn foresee(&mut self, step: Step) {
         match step {
             Step::Inbox(decision) | Step::File(decision) => self.decide(decision, false),
+            Step::Together(one, other) => {
+                self.decide(one, false);
+                self.decide(other, false);
+            }
+            Step::Disturbed(decision, trouble) => self.decide_in_trouble(decision, trouble),
+            Step::With(Extra::SecondCoordinator) => self.has_second_coordinator = true,
+            Step::With(Extra::Traffic) => self.has_traffic = true,
+            Step::StopCoordinator | Step::StartCoordinator => {
+                self.is_coordinator_away = step == Step::StopCoordinator;
+            }
             Step::Plan(_) => {
                 self.revise(step);
                 self.foresee_apply(Course::Smooth);

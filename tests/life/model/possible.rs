@@ -6,7 +6,8 @@ use super::{Key, Model, Refusal, Subject, Version};
 use crate::step::{
     Committee, Course,
     Decision::{self, *},
-    Grantee, Name, Node, Nodes, Party, Phase, Scheme, Setting, Source, Step, Target, User, Victim,
+    Extra, Grantee, Name, Node, Nodes, Party, Phase, Scheme, Setting, Source, Step, Target, User,
+    Victim,
 };
 
 /// Bounds the cost of the checks after each step.
@@ -74,6 +75,17 @@ impl Model {
             }
             Step::Start(_) => false,
             Step::RestartCoordinator | Step::Doctor => true,
+            Step::Together(one, other) => self.commute(one, other),
+            Step::Disturbed(decision, trouble) => self.can_disturb(decision, trouble),
+            Step::StopCoordinator => self.has_second_coordinator && !self.is_coordinator_away,
+            Step::StartCoordinator => self.is_coordinator_away,
+            Step::With(extra) => {
+                let has = match extra {
+                    Extra::SecondCoordinator => self.has_second_coordinator,
+                    Extra::Traffic => self.has_traffic,
+                };
+                !has && self.births == 0 && self.cooling.is_empty() && self.away.count() == 0
+            }
             Step::Month if self.has_refresh_rule && !self.can_refresh_all() => false,
             Step::Month if self.is_yearly_version_near() => false,
             Step::Wait | Step::Month => self.stuck().is_none(),

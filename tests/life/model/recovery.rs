@@ -93,7 +93,9 @@ impl Model {
             }),
             Step::Recovery(_) | Step::Kill(_) | Step::Wait | Step::Start(_) => true,
             Step::Stop(_) => has_servers && self.away.count() == 0,
-            Step::RestartCoordinator => has_servers,
+            Step::RestartCoordinator | Step::StopCoordinator | Step::StartCoordinator => {
+                has_servers
+            }
             Step::Doctor | Step::Admin(_, Duty::SignCanary | Duty::WithdrawCanary) => has_keys,
             Step::Inbox(decision) | Step::File(decision) => {
                 has_keys
@@ -204,6 +206,8 @@ impl Model {
             files: self.files.clone(),
             unborn: &self.unborn | &copy.unborn,
             has_owner: self.has_owner || copy.has_owner,
+            has_second_coordinator: false,
+            is_coordinator_away: false,
             ..Self { now, births, nodes, indices, operators, rosters, ..*copy }
         };
         for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {

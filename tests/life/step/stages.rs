@@ -1,4 +1,4 @@
-//! The stages of the procedures that take days, and what administrators do beside them.
+//! The stages of the procedures that take days, and what happens on the machines beside them.
 
 use super::{Name, Node, Nodes};
 
@@ -56,6 +56,22 @@ pub(crate) enum Victim {
     Command,
     Coordinator,
     Node(Node),
+}
+
+/// What happens while a command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    Kill(Victim),
+    /// The process is suspended until others have timed out. It then gets all that was sent to it.
+    Cut(Victim),
+}
+
+/// A server that only some lives have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Extra {
+    SecondCoordinator,
+    /// A Transit gateway of `Ann`, whose caller never rests.
+    Traffic,
 }
 
 /// What a node's administrator does.

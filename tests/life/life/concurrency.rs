@@ -1,0 +1,102 @@
+//! Commands that overlap with each other, or with a kill or a partition.
+
+use super::Life;
+use crate::{
+    failure::Result,
+    step::{Decision, Step, Trouble, Victim},
+    world::{Process, Ran},
+};
+
+/// The pauses of a partition, in seconds. It ends earlier if the command does.
+const PARTITION: [u64; 4] = [3, 8, 20, 31];
+
+impl Life {
+    pub(super) fn decide_together(&mut self, decisions: [Decision; 2]) -> Result {
+        let homes = self.homes(None);
+        let both = |lines: [String; 2], first: usize| -> Result<[Ran; 2]> {
+            let running = [0, 1].map(|at| self.begin_command(&homes[(first + at) % 2], &lines[at]));
+            let [one, other] = running.map(|process| self.world.finish(process));
+            Ok([one.exits(self.done(decisions[0]))?, other.exits(self.done(decisions[1]))?])
+        };
+        let [one, other] = both([self.command(decisions[0])?, self.command(decisions[1])?], 0)?;
+        let ids = [one.order()?, other.order()?];
+        both(ids.each_ref().map(|id| self.approval(id)), 1)?;
+        for (at, (decision, id)) in decisions.into_iter().zip(ids).enumerate() {
+            self.expect(decision, Some(id), false);
+            self.note_freeze_by(decision, &homes[at]);
+        }
+        self.model.foresee(Step::Together(decisions[0], decisions[1]));
+        Ok(())
+    }
+
+    /// If the approval reports success, nobody repeats it, and the checks show whether that was true.
+    pub(super) fn decide_in_trouble(&mut self, decision: Decision, trouble: Trouble) -> Result {
+        let ([first, second], done) = (self.homes(None), self.done(decision));
+        let id = self.world.quorate(&first, &self.command(decision)?).exits(done)?.order()?;
+        let line = self.approval(&id);
+        let ran = match trouble {
+            Trouble::Kill(victim) => self.kill_during(&second, &line, victim)?,
+            Trouble::Cut(victim) => self.cut_during(&second, &line, victim)?,
+        };
+        if ran.code != 0 {
+            self.eventually(|life| life.world.quorate(&second, &line).exits(done))?;
+        }
+        self.expect(decision, Some(id), false);
+        self.note_freeze_by(decision, &first);
+        self.model.foresee(Step::Disturbed(decision, trouble));
+        Ok(())
+    }
+
+    /// Kills a process after some of the writes that a command causes. A server then starts again.
+    pub(super) fn kill_during(&mut self, home: &str, line: &str, victim: Victim) -> Result<Ran> {
+        let mut command = self.get_under_way(home, line);
+        match self.home_of(victim) {
+            Some(server) => self.world.restart_server(&server),
+            None => command.kill(),
+        }
+        let ran = self.world.finish(command);
+        // The roster may be in effect or not, and so may a replacement serve.
+        self.wait_for_nodes_except(self.model.dead_node())?;
+        Ok(ran)
+    }
+
+    fn cut_during(&mut self, home: &str, line: &str, victim: Victim) -> Result<Ran> {
+        let (mut command, server) = (self.get_under_way(home, line), self.home_of(victim));
+        let cut_off = |command: &mut Process, is_cut_off| match &server {
+            Some(home) => self.world.server(home).expect("it runs").cut_off(is_cut_off),
+            None if command.has_ended() => {}
+            None => command.cut_off(is_cut_off),
+        };
+        cut_off(&mut command, true);
+        for seconds in PARTITION {
+            if !command.has_ended() {
+                self.world.pass(seconds);
+            }
+        }
+        cut_off(&mut command, false);
+        let ran = self.world.finish(command);
+        self.wait_for_nodes()?;
+        Ok(ran)
+    }
+
+    fn get_under_way(&self, home: &str, line: &str) -> Process {
+        // The traffic's log entries must not count as the command's writes.
+        let _turn = self.world.turn.lock().expect("no panic");
+        let mut command = self.begin_command(home, line);
+        let watched = self.model.running().iter().next().expect("a node runs");
+        self.world.await_writes(&format!("node-{watched}"), 1 + self.steps.len() % 8, &mut command);
+        command
+    }
+
+    fn begin_command(&self, home: &str, line: &str) -> Process {
+        self.world.spawn(&format!("quorate --home {home} --output json {line}"))
+    }
+
+    fn home_of(&self, victim: Victim) -> Option<String> {
+        match victim {
+            Victim::Command => None,
+            Victim::Coordinator => Some(self.coordinator().into()),
+            Victim::Node(node) => Some(format!("node-{node}")),
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Decisions that overlap with each other, or with a kill or a partition.
+
+use super::{Model, Version};
+use crate::step::{
+    Decision::{self, *},
+    Step, Trouble, Victim,
+};
+
+impl Model {
+    /// Returns whether a decision takes effect with one proposal and one approval.
+    fn is_plain(&self, decision: Decision) -> bool {
+        let has_own_course = matches!(
+            decision,
+            Import(..) | FreezeAlone(_) | Thaw(_) | RenewMandate | ApproveUse(_) | StartBackups
+        );
+        self.is_possible(Step::Inbox(decision))
+            && !has_own_course
+            && !decision.is_roster()
+            && !self.is_dealt(decision)
+            && !self.must_wait(decision)
+            && decision.key().is_none_or(|name| !self.is_lost(name))
+    }
+
+    /// Returns whether two decisions lead to one cluster, whichever comes first.
+    pub(super) fn commute(&self, one: Decision, other: Decision) -> bool {
+        let result = |first, second| {
+            let between = self.is_plain(first).then(|| self.after(first))?;
+            let mut end = between.is_plain(second).then(|| between.after(second))?;
+            let versions = end.keys.values_mut().flat_map(|key| &mut key.versions);
+            versions.for_each(|version| version.birth = 0);
+            Some(format!("{end:?}"))
+        };
+        // Their commands would take one name for their files.
+        let share_a_name = matches!((one, other), (Export(_), Export(_)) | (Alias(_), Alias(_)));
+        !share_a_name
+            && result(one, other).is_some_and(|end| Some(end) == result(other, one))
+            && self.subjects(one).iter().all(|subject| !self.subjects(other).contains(subject))
+    }
+
+    pub(super) fn can_disturb(&self, decision: Decision, trouble: Trouble) -> bool {
+        let (Trouble::Kill(victim) | Trouble::Cut(victim)) = trouble;
+        self.is_plain(decision) && !matches!(victim, Victim::Node(n) if !self.running().has(n))
+    }
+
+    /// Trouble changes nothing, except that a ceremony which allows an absence may leave the node out.
+    pub(super) fn decide_in_trouble(&mut self, decision: Decision, trouble: Trouble) {
+        let epoch = |version: &Version| (version.birth, version.moves());
+        let before: Vec<_> = self.living().map(|(.., version)| epoch(version)).collect();
+        self.decide(decision, false);
+        let (Trouble::Kill(Victim::Node(node)) | Trouble::Cut(Victim::Node(node))) = trouble else {
+            return;
+        };
+        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+            let lacking = version.committee.nodes.minus(version.holders).count();
+            if lacking < version.absences && !before.contains(&epoch(version)) {
+                version.holders = version.holders.without(node);
+            }
+        }
+    }
+}
