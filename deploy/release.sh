@@ -133,6 +133,7 @@ archive_programs() {
     install -D -m 0644 -t "$doc" LICENSE-APACHE LICENSE-MIT README.md CHANGELOG.md
     cargo tree --locked --edges normal,no-proc-macro --prefix none --format '{p}' --color never >"$scratch/linked"
     python3 deploy/dependencies.py list "$scratch/linked" <"$scratch/metadata.json" >"$files/DEPENDENCIES.tsv"
+    python3 deploy/dependencies.py sbom "$scratch/linked" <"$scratch/metadata.json" >"$files/quorate-$version.cdx.json"
     python3 deploy/dependencies.py licences "$scratch/linked" <"$scratch/metadata.json" >"$notices"
     pack "$root"
 }

@@ -56,10 +56,20 @@ wait $second || status=$?
 diff -r one two || fail "two builds of one commit differ"
 
 (cd one && sha256sum --check --quiet SHA256SUMS)
-[ "$(ls one | wc -l)" = 10 ] && [ "$(wc -l <one/SHA256SUMS)" = 9 ] || fail "unexpected files: $(ls one)"
+[ "$(ls one | wc -l)" = 11 ] && [ "$(wc -l <one/SHA256SUMS)" = 10 ] || fail "unexpected files: $(ls one)"
 grep -q '^aws-lc-sys	' one/DEPENDENCIES.tsv || fail "a crate that ships is not listed"
 ! grep -E '^(proptest|protox|syn|quorate.*)	' one/DEPENDENCIES.tsv || fail "a crate that does not ship is listed"
 ! cut -f 3 one/DEPENDENCIES.tsv | grep -qx '' || fail "a crate has no licence"
+python3 - one/*.cdx.json one/DEPENDENCIES.tsv <<'END' || fail "the SBOM differs from the list of crates"
+import json, sys
+sbom, rows = json.load(open(sys.argv[1])), open(sys.argv[2]).readlines()[1:]
+hashed = [[each["name"], each["version"]] for each in sbom["components"] if "hashes" in each]
+assert hashed == [row.split("\t")[:2] for row in rows]
+needs, reached = {each["ref"]: each["dependsOn"] for each in sbom["dependencies"]}, ["quorate"]
+for ref in reached:
+    reached += set(needs[ref]) - set(reached)
+assert sorted(reached[1:]) == sorted(each["bom-ref"] for each in sbom["components"])
+END
 
 mkdir prefix
 tar -xzf one/quorate-*-linux-*.tar.gz --strip-components 1 -C prefix
