@@ -66,8 +66,8 @@ pub(crate) struct Life {
     past: history::Past,
     /// The papers of each recovery so far.
     recoveries: Vec<recovery::Papers>,
-    /// The command of the recovery that the offline coordinator has missed.
-    missed_run: Option<String>,
+    /// The first coordinator has been offline since the last recovery's run.
+    has_missed_recovery: bool,
     /// `Eve` is or was the reader.
     has_had_reader: bool,
     runtime: Runtime,
@@ -96,7 +96,7 @@ impl Life {
             notes: renewal::Notes::default(),
             past: history::Past::default(),
             recoveries: Vec::new(),
-            missed_run: None,
+            has_missed_recovery: false,
             has_had_reader: false,
         };
         life.model.is_earlier_release = is_earlier_release();

@@ -40,7 +40,9 @@ impl Life {
     pub(super) fn start_coordinator(&mut self) -> Result {
         self.world.start_server("coordinator");
         self.model.foresee(Step::StartCoordinator);
-        if let Some(line) = self.missed_run.take().filter(|_| !self.model.is_down()) {
+        let has_missed = std::mem::take(&mut self.has_missed_recovery) && !self.model.is_down();
+        if has_missed {
+            let line = self.run_line();
             self.eventually(|life| {
                 let ran = life.world.quorate(&life.operator(), &line);
                 ensure!(!ran.misses_coordinator(), Command, "it is still missed: {ran:?}");

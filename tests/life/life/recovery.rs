@@ -217,9 +217,14 @@ impl Life {
         Ok(())
     }
 
+    /// Returns the command that runs the last recovery, with the nodes that are online now.
+    pub(super) fn run_line(&self) -> String {
+        let Papers { folder, .. } = self.recoveries.last().expect("it is planned");
+        format!("recovery run {folder} --allow-absent {}", self.model.away.count())
+    }
+
     pub(super) fn run_recovery(&mut self, victim: Option<Victim>) -> Result {
-        let (planner, absent) = (self.operator(), self.model.away.count());
-        let line = format!("recovery run {} --allow-absent {absent}", self.recovery().1.folder);
+        let (planner, line) = (self.operator(), self.run_line());
         if let Some(victim) = victim {
             self.kill_during(&planner, &line, victim)?;
         }
@@ -229,7 +234,7 @@ impl Life {
             ensure!(is_true, Command, "the warning about coordinators is wrong: {ran:?}");
             Ok(())
         })?;
-        self.missed_run = self.model.is_coordinator_away.then_some(line);
+        self.has_missed_recovery = self.model.is_coordinator_away;
         self.follow_committees()?;
         self.model.foresee(victim.map_or(Step::Recovery(Phase::Run), Step::Kill));
         self.expected.push(("recovery", None));
