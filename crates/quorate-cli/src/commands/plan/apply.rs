@@ -173,7 +173,8 @@ async fn resume<'a>(
         // Meanwhile a wait may have ended, or a coordinator may have submitted a due order of the plan.
         let is_final = |failure: &Failure| match failure.code {
             code::WAITING => comparison.snapshot().cooling().any(|d| own.contains(&d.stamp.order)),
-            _ => is_outage(&comparison, failure),
+            // While every node answers, a missing proof may be of an order that is still on its way.
+            _ => !comparison.snapshot().silent.is_empty(),
         };
         if failure.as_ref().is_some_and(is_final) {
             break;
