@@ -317,7 +317,8 @@ impl Ran {
 
     /// Returns whether a recovery's run warns of a coordinator without the roster.
     pub(crate) fn misses_coordinator(&self) -> bool {
-        list(&self.json()["warnings"]).any(|line| text(line).contains("not taken the new roster"))
+        list(&self.json()["warnings"])
+            .any(|line| text(line).contains("not confirmed the new roster"))
     }
 
     pub(crate) fn json(&self) -> Value {

@@ -227,7 +227,9 @@ fn coordinators(
         let watch = lookout.watch(&endpoint);
         for key in keys {
             let channel = connect(&watch, dialer, &endpoint, key)?;
-            parties.push(OrdersApi::new(party.clone(), channel).with_watch(watch.clone()));
+            let mut api = OrdersApi::new(party.clone(), channel).with_watch(watch.clone());
+            api.coordinator = Some(key);
+            parties.push(api);
         }
     }
     Ok(parties)

@@ -127,9 +127,9 @@ impl Dealings {
         if !recovery.cluster().roster().is_operator(&operator.identity().public()) {
             return Err(RecoveryError::NotOperator);
         }
-        let absent = setup::bring_roster(operator, recovery, allow_absent, &mut progress).await?;
+        let (absent, mut warnings) =
+            setup::bring_roster(operator, recovery, allow_absent, &mut progress).await?;
         let nodes = Arc::new(NewNodes::new(operator, absent));
-        let mut warnings = setup::reach_coordinators(operator).await;
         warnings.extend(setup::bring_papers(&nodes, recovery).await?);
         warnings.extend(setup::bring_orders(&nodes, recovery, allow_absent, &mut progress).await?);
         if let Some(posting) = self.unexpired.post(operator, recovery).await?.first() {

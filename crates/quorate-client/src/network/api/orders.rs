@@ -126,6 +126,8 @@ fn blame(blame: v1::Blame) -> Option<(NodeIndex, String)> {
 #[derive(Clone, Debug)]
 pub(crate) struct OrdersApi {
     pub(crate) party: String,
+    /// The key that the party proves, if it is a coordinator of the roster.
+    pub(crate) coordinator: Option<quorate_crypto::PublicKey>,
     pub(super) channel: Channel,
     pub(super) statements: Arc<Statements>,
     pub(crate) watch: Watch,
@@ -133,7 +135,13 @@ pub(crate) struct OrdersApi {
 
 impl OrdersApi {
     pub(crate) fn new(party: String, channel: Channel) -> Self {
-        Self { party, channel, statements: Arc::default(), watch: Watch::default() }
+        Self {
+            party,
+            coordinator: None,
+            channel,
+            statements: Arc::default(),
+            watch: Watch::default(),
+        }
     }
 
     /// Leaves later calls if the party is silent.

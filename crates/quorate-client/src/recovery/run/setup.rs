@@ -21,19 +21,20 @@ use tokio::time::{Instant, sleep};
 
 type Reasons = BTreeMap<NodeIndex, String>;
 
-/// Delivers roster and seal, and waits until the nodes serve. Returns those that stay out.
+/// Delivers roster and seal, and waits until the nodes serve. Returns those that stay out, and warnings.
 pub(super) async fn bring_roster(
     operator: &Operator,
     recovery: &Recovery,
     allow_absent: usize,
     observer: Observer<'_>,
-) -> Result<Reasons, Error> {
+) -> Result<(Reasons, Vec<String>), Error> {
     refuse_overtaken(operator, recovery).await?;
     let chain = recovery.cluster().chain();
     // A new coordinator is only in the new roster, so this home adopts it before it delivers it.
     operator.client().0.adopt(chain, |error| Error::Invalid(error.to_string()))?;
     // A surviving coordinator cannot learn it from its nodes, which are gone.
     operator.put_rosters(chain).await?;
+    let warnings = reach_coordinators(operator).await;
     let cluster = operator.cluster();
     let total = cluster.roster().nodes.len();
     let (mut meter, begun) = (Meter::new(observer, Step::Nodes, total), Instant::now());
@@ -43,7 +44,7 @@ pub(super) async fn bring_roster(
         let is_enough = absent.len() <= allow_absent.min(total - 1);
         // A node that is about to serve would otherwise need a repair of all its shares.
         if absent.is_empty() || is_enough && begun.elapsed() >= NEW_NODES_GRACE {
-            return Ok(absent);
+            return Ok((absent, warnings));
         }
         if begun.elapsed() >= NEW_NODES_TIMEOUT {
             return Err(too_few(cluster.roster(), absent, allow_absent));
@@ -53,21 +54,23 @@ pub(super) async fn bring_roster(
 }
 
 /// Delivers the roster to every coordinator, since one that waits for the old nodes never learns it.
-/// Returns a warning for each that has not taken it.
-pub(super) async fn reach_coordinators(operator: &Operator) -> Vec<String> {
+/// Returns a warning for each that has not confirmed it, also if the operator has chosen other parties.
+async fn reach_coordinators(operator: &Operator) -> Vec<String> {
     let (cluster, links) = (operator.cluster(), operator.links());
-    let later = cluster.chain().get(1..).unwrap_or_default();
+    let (roster, later) = (cluster.roster(), cluster.chain().get(1..).unwrap_or_default());
     let calls = links.orders.iter().map(|api| api.put_roster(later, Deadline::after(CALL_TIMEOUT)));
-    let answers = join_all(Vec::from_iter(calls)).await;
-    let mut lacking = BTreeSet::from_iter(links.orders.iter().map(|api| &api.party));
-    // One address can have several links, for each key that may answer there.
-    for (api, answer) in links.orders.iter().zip(answers) {
-        if answer.is_ok_and(|(version, _)| version >= cluster.roster().version) {
-            lacking.remove(&api.party);
+    let mut lacking = Vec::from_iter(&roster.coordinators);
+    for (api, answer) in links.orders.iter().zip(join_all(Vec::from_iter(calls)).await) {
+        if answer.is_ok_and(|(version, _)| version >= roster.version) {
+            lacking.retain(|entry| api.coordinator != Some(entry.tls_key));
         }
     }
-    let advice = "once it runs, repeat `quorate recovery run`, or it serves nobody";
-    lacking.iter().map(|party| format!("{party} has not taken the new roster: {advice}")).collect()
+    let advice = "without it, that coordinator serves nobody. Once it runs, run `quorate recovery \
+                  run DIR` with the recovery's directory, and without --direct, --coordinator or --node";
+    lacking
+        .iter()
+        .map(|c| format!("{} has not confirmed the new roster: {advice}", c.name))
+        .collect()
 }
 
 /// Refuses a recovery whose roster version is taken. A surviving coordinator may know a roster that
