@@ -1,7 +1,7 @@
 //! Writes what a fuzzer cannot guess into the corpora: every format that the tests have pinned, for
 //! each decoder (the others' formats are hostile bytes to it), and recorded runs for the member.
 
-use quorate_fuzz::{ceremony, rsa};
+use quorate_fuzz::{ceremony, rsa, store};
 use std::{fs, io, path::Path};
 
 fn main() -> io::Result<()> {
@@ -14,6 +14,8 @@ fn main() -> io::Result<()> {
         }
     }
     formats.extend(quorate_gateway::fuzz::SEEDS.map(Vec::from));
+    formats.extend(rsa::items());
+    formats.push(store::SEED.into());
     formats.push(age_plugin_quorate::fuzz::SEED.into());
     formats.extend(quorate_pkcs11::fuzz::SEEDS.map(Vec::from));
     let recipient = "../crates/age-plugin-quorate/tests/snapshots/certified-recipient.hex";

@@ -12,6 +12,7 @@
 
 pub mod ceremony;
 pub mod rsa;
+pub mod store;
 
 // The members are those that the ceremony's own tests drive.
 #[allow(dead_code, clippy::unwrap_used)]

@@ -12,6 +12,10 @@ use quorate_crypto::rsa::{
     self, Dealing, Dealt, Hash, Item, Layout, Message, Padding, Pieces, PrivateKey, PublicKey,
     Seats, ShareError, Sharing,
 };
+use quorate_types::{
+    ciphertext::head_of_item,
+    rsa_signing::{OaepItem, RsaItem, work},
+};
 use rand::{SeedableRng, rngs::StdRng};
 use std::sync::LazyLock;
 
@@ -112,4 +116,18 @@ fn sign(sharing: &Sharing, pieces: &[Pieces]) -> Result<(), ShareError> {
     let signers = Seats::new([1, 2]).expect("the seats differ");
     let partials = pieces[1..].iter().map(|pieces| pieces.sign(sharing, signers, &item));
     rsa::combine(sharing.key(), &item, &partials.collect::<Result<Vec<_>, _>>()?).map(drop)
+}
+
+/// The item of a request to sign (`QRSA`) or to decrypt (`QRSD`), and what logs and limits read of it.
+pub fn item(data: &[u8]) {
+    crate::format::<RsaItem>(data);
+    crate::format::<OaepItem>(data);
+    let _ = (work(&[data.to_vec()]), head_of_item(data));
+}
+
+/// An item of each kind, for the epoch 0 and the signers 1 and 3.
+pub fn items() -> impl Iterator<Item = Vec<u8>> {
+    let item =
+        |kind: &[u8]| [kind, b"\0\x01", &[0; 40], b"\0\x02\0\x01\0\x03\0\0\0\x03abc"].concat();
+    [item(b"QRSA"), item(b"QRSD")].into_iter()
 }
