@@ -20,7 +20,7 @@ const USES: usize = 140;
 #[test]
 #[ignore = "ci"]
 fn copies_are_trusted_as_far_as_witnessed() {
-    let mut world = World::start().unwrap();
+    let mut world = World::start([].into()).unwrap();
     await_nodes(&world);
     let id = operator(&world, "key create rows --client client", 0).order().unwrap();
     world.quorate("operator-2", &format!("order approve {id} --yes")).ok().unwrap();

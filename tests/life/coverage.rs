@@ -60,7 +60,12 @@ impl Coverage {
                 self.count(Step::Inbox(one), before);
                 self.count(Step::Inbox(other), &before.after(one));
             }
-            Step::Disturbed(decision, _) => self.count(Step::Inbox(decision), before),
+            Step::Late(decision) if before.takes_late(decision) == Some(false) => {
+                self.add(decision, "refused")
+            }
+            Step::Disturbed(decision, _) | Step::Late(decision) => {
+                self.count(Step::Inbox(decision), before)
+            }
             Step::Apply(_) => {
                 let mut state = before.clone();
                 for decision in before.forecast(before.file()).unwrap_or_default().decisions {
@@ -79,7 +84,7 @@ impl Coverage {
             }
             Step::Stop(_) => self.meet("absence"),
             Step::RestartCoordinator | Step::Start(_) => self.meet("restart"),
-            Step::Wait | Step::Month => {
+            Step::Wait | Step::Overdue | Step::Month => {
                 for waiting in before.waiting.iter().filter(|waiting| !before.is_staged(waiting)) {
                     self.add(waiting.decision, "waited");
                     // A roster does not meet itself.

@@ -17,7 +17,7 @@ use rand::{
     RngExt, SeedableRng,
     distr::weighted::WeightedIndex,
     rngs::StdRng,
-    seq::{IndexedRandom, SliceRandom},
+    seq::{IndexedRandom, IteratorRandom, SliceRandom},
 };
 use std::collections::{BTreeSet, VecDeque};
 
@@ -39,6 +39,8 @@ pub(crate) struct Generator {
     queued: VecDeque<Step>,
     /// The number of steps that are left. Edits run no command, and do not count.
     left: u64,
+    /// A rolling upgrade begins when this many are left.
+    upgrade_at: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,7 +96,12 @@ impl Generator {
             scheme => scheme,
         };
         // These periods are prime to the others too.
-        let extras = [(Extra::SecondCoordinator, seed % 7 < 3), (Extra::Traffic, seed % 11 < 6)];
+        let extras = [
+            (Extra::EarlierRelease, seed % 13 < 3),
+            (Extra::SecondCoordinator, seed % 7 < 3),
+            (Extra::Traffic, seed % 11 < 6),
+            (Extra::Strict, seed % 17 < 8),
+        ];
         let extras = extras.into_iter().filter(|(_, has)| *has && seed >= FIRST_STAGED);
         Self {
             rng,
@@ -105,18 +112,29 @@ impl Generator {
             vetoed: Vec::new(),
             queued: extras.map(|(extra, _)| Step::With(extra)).collect(),
             left: steps,
+            upgrade_at: steps * 3 / 4,
             scheme,
         }
+    }
+
+    /// Lets the life begin with this release, whatever its seed.
+    pub(crate) fn skip_upgrade(&mut self) -> bool {
+        self.queued.pop_front_if(|step| *step == Step::With(Extra::EarlierRelease)).is_some()
     }
 
     pub(crate) fn next(&mut self, model: &Model) -> Option<Step> {
         if self.left == 0 {
             return None;
         }
+        if !model.outdated.is_empty() && self.left <= self.upgrade_at && self.rng.random_bool(0.55)
+        {
+            let upgrades = model.outdated.iter().map(|host| Step::Upgrade(*host));
+            return upgrades.filter(|step| model.is_possible(*step)).choose(&mut self.rng);
+        }
         if self.queued.is_empty() && self.has_stages {
             self.queued = self.work_on_procedure(model).into_iter().collect();
         }
-        let has_file = self.has_plans && model.recovery.is_none();
+        let has_file = self.has_plans && model.recovery.is_none() && model.outdated.is_empty();
         if self.queued.is_empty() && has_file && self.rng.random_bool(0.25) {
             self.queued = self.work_on_file(model).into();
         }
@@ -128,7 +146,7 @@ impl Generator {
             Step::Inbox(decision) => decision.is_roster() || decision == Decision::StartBackups,
             _ => matches!(step, Step::MistypeBackups | Step::Rescue(_) | Step::Restore(_)),
         };
-        if is_large && self.rng.random_bool(0.5) {
+        if is_large && model.outdated.is_empty() && self.rng.random_bool(0.5) {
             self.queued.push_back(Step::Doctor);
         }
         Some(step)
@@ -272,6 +290,8 @@ impl Generator {
                 u32::from(model.has_second_coordinator) * 60 * FAVOURED,
                 vec![Step::StopCoordinator, Step::StartCoordinator],
             ),
+            (u32::from(self.has_stages) * 60 * FAVOURED, model.shelved().map(Step::Late).collect()),
+            (u32::from(self.has_stages) * 300 * FAVOURED, vec![Step::Overdue]),
         ]
     }
 }
@@ -358,7 +378,8 @@ pub(crate) fn parse(line: &str, model: &Model) -> Option<Step> {
         .copied()
         .flat_map(ways)
         .chain(concurrency::all(&decisions, model))
-        .chain([Extra::SecondCoordinator, Extra::Traffic].map(Step::With))
+        .chain(Extra::ALL.map(Step::With))
+        .chain(model.outdated.iter().map(|host| Step::Upgrade(*host)))
         .chain(events)
         .chain(procedures::all(model))
         .chain([Step::Rewrite, Step::ExportFile, Step::MakeAuthoritative])

@@ -10,6 +10,7 @@ mod doctor;
 mod gateway;
 mod health;
 mod history;
+mod late;
 mod machines;
 mod mistakes;
 mod orders;
@@ -20,6 +21,7 @@ mod reports;
 mod rollback;
 mod shown;
 mod stores;
+mod upgrade;
 
 pub(crate) use checks::Checks;
 
@@ -57,6 +59,8 @@ pub(crate) struct Life {
     identities: BTreeMap<String, String>,
     /// The IDs of the decisions that wait.
     waiting: Vec<(Decision, String)>,
+    /// The files that operators have signed, and not submitted.
+    shelved: Vec<(Decision, Vec<String>)>,
     /// The events that the feed has yet to show.
     expected: Vec<reports::Event>,
     /// Numbers the folders of custodians' seeds.
@@ -68,6 +72,8 @@ pub(crate) struct Life {
     recoveries: Vec<recovery::Papers>,
     /// The first coordinator has been offline since the last recovery's run.
     has_missed_recovery: bool,
+    /// Operators' homes may have pinned the owner's rule.
+    has_pinned_owner: bool,
     /// `Eve` is or was the reader.
     has_had_reader: bool,
     runtime: Runtime,
@@ -75,9 +81,15 @@ pub(crate) struct Life {
 
 impl Life {
     pub(crate) fn begin(checks: Checks) -> Result<Self> {
-        let world = World::start()?;
+        let mut model = Model::new();
+        model.is_earlier_release = is_earlier_release();
+        Self::found(checks, model)
+    }
+
+    fn found(checks: Checks, model: Model) -> Result<Self> {
+        let world = World::start(upgrade::outdated_homes(&model))?;
         let mut life = Self {
-            model: Model::new(),
+            model,
             runtime: world.clock.runtime(),
             world,
             steps: Vec::new(),
@@ -90,6 +102,7 @@ impl Life {
             gateway: None,
             identities: [].into(),
             waiting: Vec::new(),
+            shelved: Vec::new(),
             expected: Vec::new(),
             generation: 0,
             copied_generation: 0,
@@ -97,9 +110,9 @@ impl Life {
             past: history::Past::default(),
             recoveries: Vec::new(),
             has_missed_recovery: false,
+            has_pinned_owner: false,
             has_had_reader: false,
         };
-        life.model.is_earlier_release = is_earlier_release();
         for name in ["gateway", "eve", "issuer", "machine", "approver"] {
             let line = format!(
                 "quorate client keygen --dir {name} --name {name} --roster client/roster.json"
@@ -123,6 +136,7 @@ impl Life {
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         self.act(step)?;
+        self.learn_owners_end()?;
         self.follow_scheduled_moves()?;
         if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {
             self.call_off_replacement(node)?;
@@ -138,11 +152,11 @@ impl Life {
 
     fn act(&mut self, step: Step) -> Result {
         match step {
-            Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
-                self.decide(step, decision)
-            }
+            Step::Inbox(decision)
+            | Step::File(decision)
+            | Step::Holder(decision)
+            | Step::Disturbed(decision, _) => self.decide(step, decision),
             Step::Together(one, other) => self.decide_together([one, other]),
-            Step::Disturbed(decision, trouble) => self.decide_in_trouble(decision, trouble),
             Step::Plan(_) => {
                 self.model.revise(step);
                 self.apply(Course::Smooth)
@@ -164,11 +178,10 @@ impl Life {
             Step::Alone(decision) => self.submit_alone(decision),
             Step::MistypeBackups => self.mistype_backups(),
             Step::Erase(node) => self.erase(node),
-            Step::Unsubmitted(decision) => {
-                self.sign_files(decision)?;
-                self.model.leave_unsubmitted(decision);
-                Ok(())
-            }
+            Step::Unsubmitted(decision) => self.shelve(decision),
+            Step::Late(decision) => self.submit_late(decision),
+            Step::Overdue => self.let_order_become_overdue(),
+            Step::Upgrade(host) => self.upgrade(host),
             Step::Withdrawn(decision) => self.withdraw(decision),
             Step::Veto(decision) => self.veto(decision),
             Step::Stop(node) => {
@@ -190,6 +203,11 @@ impl Life {
             Step::With(extra) => {
                 self.model.foresee(step);
                 match extra {
+                    Extra::EarlierRelease => self.found_outdated(),
+                    Extra::Strict => {
+                        self.world.is_strict = true;
+                        Ok(())
+                    }
                     Extra::SecondCoordinator => self.add_coordinator(),
                     Extra::Traffic => self.start_traffic(),
                 }
@@ -255,7 +273,7 @@ impl Life {
         self.await_feed()?;
         let epochs = self.model.has_refresh_rule.then(|| self.epochs()).transpose()?;
         self.pass(MONTH)?;
-        self.model.pass(MONTH);
+        self.model.pass_month();
         self.dismiss_dropped()?;
         if let Some(before) = epochs {
             self.eventually(|life| life.check_refreshed(&before))?;

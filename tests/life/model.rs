@@ -5,6 +5,7 @@ mod concurrency;
 mod decide;
 mod events;
 mod file;
+mod late;
 mod mistakes;
 mod plans;
 mod possible;
@@ -12,14 +13,16 @@ mod recovery;
 mod renewal;
 mod rollback;
 mod shares;
+mod upgrade;
 
 pub(crate) use file::{File, HISTORY, Terms};
 pub(crate) use plans::{Forecast, STAGES};
+pub(crate) use possible::OWN;
 pub(crate) use recovery::Recovery;
 pub(crate) use renewal::{CANARY, Obstacle, Renewal, Risk};
 
 use crate::step::{
-    Committee, Decision, Grantee, Name, Node, Nodes, Party, Scheme, Scope, Target, User,
+    Committee, Decision, Grantee, Host, Name, Node, Nodes, Party, Scheme, Scope, Target, User,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +35,7 @@ pub(crate) type Hours = u64;
 pub(crate) const COOLING_OFF: Hours = 12;
 pub(crate) const WAIT: Hours = COOLING_OFF + 1;
 pub(crate) const MONTH: Hours = 40 * 24;
-const WEEK: Hours = 7 * 24;
+pub(crate) const WEEK: Hours = 7 * 24;
 const LONE_FREEZE: Hours = 3 * 24;
 
 /// An operator's number. No number returns.
@@ -47,6 +50,9 @@ pub(crate) struct Model {
     /// The first coordinator is offline.
     pub(crate) is_coordinator_away: bool,
     pub(crate) has_traffic: bool,
+    is_strict: bool,
+    /// The machines that still have the last release.
+    pub(crate) outdated: BTreeSet<Host>,
     /// The indices that were ever in the roster.
     indices: Nodes,
     /// The number of rosters that operators have submitted.
@@ -94,7 +100,7 @@ pub(crate) struct Model {
     pub(crate) unerased: Nodes,
     /// The backup order names no key that exists.
     pub(crate) is_backup_mistyped: bool,
-    /// The binaries know neither `authoritative` nor `disabled`, and report changes only as text.
+    /// An operator's programs know neither `authoritative` nor `disabled`, and report changes only as text.
     pub(crate) is_earlier_release: bool,
     pub(crate) mandate: Option<Mandate>,
     /// A mandate names the group, even one that waits or has ended.
@@ -108,8 +114,13 @@ pub(crate) struct Model {
     /// The cluster at the last copy of its backup. Nodes that have left since count as away.
     copy: Option<Box<Model>>,
     pub(crate) waiting: Vec<Waiting>,
+    /// The signed files that nobody has submitted, as far as the model knows their fate.
+    shelved: Vec<late::Shelved>,
     /// The subjects with a signed withdrawal that the nodes never got. A recovery may obey it.
     pub(crate) doubts: BTreeSet<Subject>,
+    /// In a backup: the later decisions that have given access, and whether a roster has sealed each.
+    /// A restore obeys a sealed one if the planner's home has the seal.
+    pub(crate) later_gains: Vec<(Decision, bool)>,
 }
 
 #[derive(Clone, Debug)]
@@ -120,6 +131,8 @@ pub(crate) struct Key {
     pub(crate) approvals: BTreeSet<Scope>,
     pub(crate) is_disabled: bool,
     pub(crate) deletion: Option<Hours>,
+    /// Since operators ordered the deletion, all members have been online, and the roster is the same.
+    pub(crate) is_deletion_agreed: bool,
     pub(crate) has_alias: bool,
     is_exportable: bool,
     /// The end of an open export, until which no share moves.
@@ -322,6 +335,12 @@ impl Model {
     /// Returns the members that are known to answer for a version.
     pub(crate) fn serving(&self, name: Name, version: &Version) -> Nodes {
         version.holders.minus(self.away).minus(self.keys[&name].frozen_at)
+    }
+
+    /// Returns whether the missing members could be a quorum, so that the others' refusal is an outage.
+    pub(crate) fn may_be_served_elsewhere(&self, name: Name, version: &Version) -> bool {
+        let Committee { threshold, nodes } = version.committee;
+        nodes.minus(self.serving(name, version)).count() >= threshold
     }
 
     /// Returns the keys with a version that this node has held, and that has left it or is destroyed.

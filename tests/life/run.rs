@@ -6,6 +6,7 @@ use crate::{
     generator::{self, Generator},
     life::{Checks, Life},
     shrink::shrink,
+    world::earlier_binaries,
 };
 use std::{
     env, fs,
@@ -36,6 +37,9 @@ pub(crate) fn generate(
     let work = || {
         while let Some(seed) = next_seed() {
             let (begun, mut generator) = (Instant::now(), Generator::new(seed, steps));
+            if earlier_binaries().is_none() && generator.skip_upgrade() {
+                println!("seed {seed} has no upgrade, since QUORATE_OLD_BINARIES is not set");
+            }
             let checks = if seed % 10 == 0 { Checks::All } else { Checks::Affected };
             let ended = live(checks, |life| {
                 while let Some(step) = generator.next(&life.model) {

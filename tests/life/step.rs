@@ -4,7 +4,7 @@ mod setting;
 mod stages;
 
 pub(crate) use setting::Setting;
-pub(crate) use stages::{Choice, Duty, Extra, Phase, Source, Stage, Trouble, Victim};
+pub(crate) use stages::{Choice, Duty, Extra, Host, Phase, Source, Stage, Trouble, Victim};
 
 use std::fmt;
 
@@ -50,8 +50,10 @@ pub(crate) enum Step {
     Erase(Node),
     /// The holder of the mandate orders it.
     Holder(Decision),
-    /// Two operators sign its file, and nobody submits it.
+    /// Two operators sign its file, and nobody submits it yet.
     Unsubmitted(Decision),
+    /// An operator submits such a file, whatever has happened since.
+    Late(Decision),
     /// One operator proposes it, and takes it back.
     Withdrawn(Decision),
     /// Operators allow quick rollbacks, order this withdrawal by mistake, and all sign its reversal.
@@ -66,8 +68,12 @@ pub(crate) enum Step {
     StartCoordinator,
     /// The cluster gets this before its first key.
     With(Extra),
+    /// An administrator installs this release, and restarts the machine's server.
+    Upgrade(Host),
     /// A cooling-off time passes.
     Wait,
+    /// An order falls due while nodes that it needs are offline. They return, and time passes again.
+    Overdue,
     /// A cooling-off time passes, and then forty days.
     Month,
     /// An operator copies the backup.

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     env,
     fs::{self, File},
     io::Write,
@@ -29,6 +29,8 @@ use tokio::net::TcpSocket;
 
 /// The directory in which all nodes archive their logs.
 pub(crate) const ARCHIVES: &str = "archives";
+/// In strict mode, the exit code of an order that is not in effect yet.
+const OPEN: i32 = 9;
 
 pub(crate) struct World {
     pub(crate) clock: Clock,
@@ -38,6 +40,9 @@ pub(crate) struct World {
     ports: RefCell<Vec<TcpSocket>>,
     /// Traffic holds this during each call, and the test while it awaits idle servers or moves the clock.
     pub(crate) turn: Arc<Mutex<()>>,
+    /// The homes whose programs are those of the last release. A command without a home has the empty one.
+    pub(crate) outdated: BTreeSet<String>,
+    pub(crate) is_strict: bool,
     pub(crate) dir: TempDir,
 }
 
@@ -45,6 +50,7 @@ pub(crate) struct World {
 pub(crate) struct Process {
     child: Child,
     line: String,
+    is_strict: bool,
     output: [tempfile::NamedTempFile; 2],
 }
 
@@ -52,13 +58,14 @@ pub(crate) struct Process {
 #[derive(Debug)]
 pub(crate) struct Ran {
     line: String,
+    pub(crate) is_strict: bool,
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
 impl World {
-    pub(crate) fn start() -> Result<Self> {
+    pub(crate) fn start(outdated: BTreeSet<String>) -> Result<Self> {
         quorate_tests::wait_for_room();
         let dir = tempfile::Builder::new().prefix("life-").tempdir().expect("a scratch folder");
         let mut world = Self {
@@ -66,6 +73,8 @@ impl World {
             servers: [].into(),
             ports: RefCell::default(),
             turn: Arc::default(),
+            outdated,
+            is_strict: false,
             dir,
         };
         world.run("quorate cluster init --local 5 --threshold 3 --operators 3 --coordinators 1 --dir c").ok()?;
@@ -106,7 +115,11 @@ impl World {
     fn spawn_with(&self, line: &str, stdin: Stdio) -> Process {
         let mut words = line.split_whitespace();
         let name = words.next().expect("a line names its program");
+        let home = words.clone().skip_while(|word| *word != "--home").nth(1);
+        let is_outdated = self.outdated.contains(home.unwrap_or_default());
+        let is_strict = self.is_strict && !is_outdated;
         let mut command = Command::new(match env::var_os("QUORATE_BIN") {
+            _ if is_outdated => earlier_binaries().expect("QUORATE_OLD_BINARIES is set").join(name),
             Some(folder) => PathBuf::from(folder).join(name),
             None => quorate_tests::binary(name),
         });
@@ -118,9 +131,10 @@ impl World {
             .args(words)
             .current_dir(&self.dir)
             .env("TOKIO_WORKER_THREADS", "1")
-            .env_remove("QUORATE_STRICT");
+            .env_remove("QUORATE_STRICT")
+            .envs(is_strict.then_some(("QUORATE_STRICT", "1")));
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr).spawn();
-        Process { child: child.expect("the program starts"), line: line.into(), output }
+        Process { child: child.expect("the program starts"), line: line.into(), is_strict, output }
     }
 
     /// Waits for the end of a process, and adds its output to the transcript.
@@ -135,7 +149,7 @@ impl World {
             "$ {line}\n{stderr}{brief}\nexit {code} after {} ms",
             begun.elapsed().as_millis()
         ));
-        Ran { line, code, stdout, stderr }
+        Ran { line, is_strict: process.is_strict, code, stdout, stderr }
     }
 
     pub(crate) fn note(&self, text: &str) {
@@ -315,6 +329,21 @@ impl Ran {
         ))
     }
 
+    /// The same for a command whose order is not in effect yet. In strict mode, 9 takes the place of 0.
+    pub(crate) fn stays_open(self, codes: &[i32]) -> Result<Self> {
+        let open = if self.is_strict { OPEN } else { 0 };
+        self.exits(&Vec::from_iter(codes.iter().map(|code| if *code == 0 { open } else { *code })))
+    }
+
+    /// The same for a command that may leave further steps to others.
+    pub(crate) fn may_stay_open(self, codes: &[i32]) -> Result<Self> {
+        if self.is_open() { Ok(self) } else { self.exits(codes) }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_strict && self.code == OPEN
+    }
+
     /// Returns whether a recovery's run warns of a coordinator without the roster.
     pub(crate) fn misses_coordinator(&self) -> bool {
         list(&self.json()["warnings"])
@@ -347,6 +376,11 @@ impl Ran {
         let indent = if self.json()["diagnostics"].is_null() { "" } else { "\n  " };
         self.digits_after(&format!("{indent}\"order\": \""))
     }
+}
+
+/// Returns the directory with the programs of the last release.
+pub(crate) fn earlier_binaries() -> Option<PathBuf> {
+    env::var_os("QUORATE_OLD_BINARIES").map(PathBuf::from)
 }
 
 /// Returns whether `QUORATE_BIN` names binaries from before the authoritative file.

@@ -115,9 +115,7 @@ impl Life {
                 match refusal {
                     Some(why) => {
                         ensure!(result.is_err(), Breach, "{user:?} is served in spite of {why:?}");
-                        // The members that are offline may be a quorum, which would serve.
-                        let is_open = version.committee.nodes.minus(current).count()
-                            >= version.committee.threshold;
+                        let is_open = model.may_be_served_elsewhere(name, version);
                         let is_refused = is_open || result.as_ref().is_err_and(is_refusal);
                         ensure!(
                             is_refused,

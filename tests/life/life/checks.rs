@@ -24,7 +24,9 @@ impl Life {
         match step {
             _ if self.model.recovery.is_some() => Ok(()),
             Step::Rescue(_) | Step::Restore(_) | Step::Recovery(Phase::Plan(_)) => self.check_all(),
-            Step::Wait | Step::Month if self.unchecked > 0 && !self.model.cooling.is_empty() => {
+            Step::Wait | Step::Overdue | Step::Month
+                if self.unchecked > 0 && !self.model.cooling.is_empty() =>
+            {
                 self.eventually(Self::check_status)
             }
             _ => Ok(()),
@@ -77,7 +79,7 @@ fn follows_roster(step: Step) -> bool {
         Step::Inbox(decision) | Step::File(decision) | Step::Disturbed(decision, _) => {
             matches!(decision, RenewNode(_) | Repair | Drain(..))
         }
-        _ => matches!(step, Step::Renewal(_) | Step::Kill(_) | Step::Wait),
+        _ => matches!(step, Step::Renewal(_) | Step::Kill(_) | Step::Wait | Step::Overdue),
     }
 }
 
@@ -86,7 +88,7 @@ fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
     use {Step::*, Subject::*};
     let decision = match step {
         Inbox(decision) | File(decision) | Holder(decision) | Veto(decision)
-        | Forbidden(decision) | Overreach(decision) | Alone(decision) => decision,
+        | Forbidden(decision) | Overreach(decision) | Alone(decision) | Late(decision) => decision,
         Plan(_) | Apply(_) if before.away == after.away && after.waiting.is_empty() => {
             let changed = &before.settings() ^ &after.settings();
             let is_affected = |name: &Name| {
@@ -100,14 +102,14 @@ fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
             return Some(Vec::new());
         }
         Stop(_) | Start(_) | RestartCoordinator | StopCoordinator | StartCoordinator
-        | Renewal(_) | Admin(..) | Stall(_) | Plan(_) | Apply(_) | Together(..) => {
+        | Renewal(_) | Admin(..) | Stall(_) | Plan(_) | Apply(_) | Together(..) | Upgrade(_) => {
             return Some(Name::ALL.into());
         }
         Unsubmitted(_) | Withdrawn(_) | Fetch | Rewrite | ExportFile | Edit(_) | Omit(_)
         | Revert(_) | MakeAuthoritative | Check | Doctor | MistypeBackups | Erase(_) | With(_) => {
             return Some(Vec::new());
         }
-        Wait | Month | Rollback(_) | Rescue(_) | Restore(_) | Recovery(_) | Kill(_)
+        Wait | Overdue | Month | Rollback(_) | Rescue(_) | Restore(_) | Recovery(_) | Kill(_)
         | Disturbed(..) => return None,
     };
     let subjects = before.subjects(decision);

@@ -17,7 +17,6 @@ impl Life {
     pub(super) fn write_file(&self, path: &str, file: &File) -> Result {
         let mut toml = Toml::default();
         toml.state("authoritative", file.is_authoritative.then_some(true));
-        toml.table("defaults").set("acknowledge_fragile", true);
         self.write_rules(&mut toml, file);
         self.write_clients(&mut toml, file);
         file.keys.keys().for_each(|name| self.write_key(&mut toml, file, *name));

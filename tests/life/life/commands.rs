@@ -13,8 +13,6 @@ use crate::{
 };
 use std::{fs, io::Write, os::unix::fs::OpenOptionsExt};
 
-/// Committees of four, and thresholds of four, need these.
-pub(super) const CONSENT: &str = "--acknowledge-fragile --yes";
 pub(super) const REUSE: &str = "--reuse-lost-name";
 pub(super) const CUSTODIANS: [&str; 3] = ["nz", "br", "za"];
 
@@ -45,23 +43,21 @@ impl Life {
                     terms(scheme, committee)
                 )
             }
-            Rotate(name) => format!("key rotate {name} {absent} {CONSENT}"),
+            Rotate(name) => format!("key rotate {name} {absent} --yes"),
             ScheduleRotation(name) => {
-                format!(
-                    "key schedule-rotation {name} --every 30d --times 1 --allow-absent 0 {CONSENT}"
-                )
+                format!("key schedule-rotation {name} --every 30d --times 1 --allow-absent 0 --yes")
             }
             Refresh(name) => {
                 let absent =
                     self.model.keys[&name].newest().committee.nodes.minus(self.model.running());
-                format!("share refresh {name} --allow-absent {} {CONSENT}", absent.count())
+                format!("share refresh {name} --allow-absent {} --yes", absent.count())
             }
-            ScheduleRefresh(name) => format!("share schedule {name} --every 30d {CONSENT}"),
-            Move(name, to) => format!("share reshare {name} {} {CONSENT}", placed(to)),
-            Drain(from, to) => format!("share drain {from} --to {to} {CONSENT}"),
+            ScheduleRefresh(name) => format!("share schedule {name} --every 30d --yes"),
+            Move(name, to) => format!("share reshare {name} {} --yes", placed(to)),
+            Drain(from, to) => format!("share drain {from} --to {to} --yes"),
             Repair => match self.model.node_to_repair() {
-                Some(node) => format!("share repair {node} {CONSENT}"),
-                None => format!("cluster apply {CONSENT}"),
+                Some(node) => format!("share repair {node} --yes"),
+                None => format!("cluster apply --yes"),
             },
             Export(name) => {
                 let made = self
@@ -153,7 +149,7 @@ impl Life {
                 unreachable!("only a plan makes it")
             }
             GiveMandate(committee) => format!(
-                "mandate give shop/ --client client --quota 20 --grant-within web --acknowledge-fragile {} --allow-absent {}",
+                "mandate give shop/ --client client --quota 20 --grant-within web {} --allow-absent {}",
                 placed(committee),
                 committee.mandated_absences()
             ),
@@ -192,7 +188,8 @@ impl Life {
     }
 
     pub(super) fn loss_consent(&self) -> &'static str {
-        if self.model.may_hide_key() { "--accept-lost-keys" } else { "" }
+        let may_lose = self.model.may_hide_key() || self.model.may_doubt_deletion();
+        if may_lose { "--accept-lost-keys" } else { "" }
     }
 
     /// The mandate fixes most of what operators state.
@@ -254,7 +251,7 @@ impl Life {
 
 fn terms(scheme: Scheme, committee: Committee) -> String {
     let rights = if scheme == Scheme::Decrypt { "--exportable" } else { "" };
-    format!("--client client {} {} {rights} {CONSENT}", suite(scheme), placed(committee))
+    format!("--client client {} {} {rights} --yes", suite(scheme), placed(committee))
 }
 
 fn suite(scheme: Scheme) -> &'static str {

@@ -1,6 +1,6 @@
 //! Commands that overlap with each other, or with a kill or a partition.
 
-use super::Life;
+use super::{Life, orders::WAITS};
 use crate::{
     failure::Result,
     step::{Decision, Step, Trouble, Victim},
@@ -13,14 +13,17 @@ const PARTITION: [u64; 4] = [3, 8, 20, 31];
 impl Life {
     pub(super) fn decide_together(&mut self, decisions: [Decision; 2]) -> Result {
         let homes = self.homes(None);
-        let both = |lines: [String; 2], first: usize| -> Result<[Ran; 2]> {
+        let both = |lines: [String; 2], first: usize| -> [Ran; 2] {
             let running = [0, 1].map(|at| self.begin_command(&homes[(first + at) % 2], &lines[at]));
-            let [one, other] = running.map(|process| self.world.finish(process));
-            Ok([one.exits(self.done(decisions[0]))?, other.exits(self.done(decisions[1]))?])
+            running.map(|process| self.world.finish(process))
         };
-        let [one, other] = both([self.command(decisions[0])?, self.command(decisions[1])?], 0)?;
-        let ids = [one.order()?, other.order()?];
-        both(ids.each_ref().map(|id| self.approval(id)), 1)?;
+        let [one, other] = both([self.command(decisions[0])?, self.command(decisions[1])?], 0);
+        let ids =
+            [self.check_proposal(one, decisions[0])?, self.check_proposal(other, decisions[1])?];
+        let approvals = both(ids.each_ref().map(|id| self.approval(id)), 1);
+        for (ran, decision) in approvals.into_iter().zip(decisions) {
+            ran.exits(self.done(decision))?;
+        }
         for (at, (decision, id)) in decisions.into_iter().zip(ids).enumerate() {
             self.expect(decision, Some(id), false);
             self.note_freeze_by(decision, &homes[at]);
@@ -30,21 +33,26 @@ impl Life {
     }
 
     /// If the approval reports success, nobody repeats it, and the checks show whether that was true.
-    pub(super) fn decide_in_trouble(&mut self, decision: Decision, trouble: Trouble) -> Result {
-        let ([first, second], done) = (self.homes(None), self.done(decision));
-        let id = self.world.quorate(&first, &self.command(decision)?).exits(done)?.order()?;
+    pub(super) fn approve_in_trouble(
+        &mut self,
+        decision: Decision,
+        trouble: Trouble,
+        waits: bool,
+    ) -> Result<(Option<String>, Ran)> {
+        let [first, second] = self.homes(None);
+        let id =
+            self.check_proposal(self.world.quorate(&first, &self.command(decision)?), decision)?;
         let line = self.approval(&id);
-        let ran = match trouble {
+        let mut ran = match trouble {
             Trouble::Kill(victim) => self.kill_during(&second, &line, victim)?,
             Trouble::Cut(victim) => self.cut_during(&second, &line, victim)?,
         };
-        if ran.code != 0 {
-            self.eventually(|life| life.world.quorate(&second, &line).exits(done))?;
+        if ![0, WAITS].contains(&ran.code) {
+            ran = self.eventually(|life| {
+                life.check_outcome(life.world.quorate(&second, &line), decision, waits)
+            })?;
         }
-        self.expect(decision, Some(id), false);
-        self.note_freeze_by(decision, &first);
-        self.model.foresee(Step::Disturbed(decision, trouble));
-        Ok(())
+        Ok((Some(id), ran))
     }
 
     /// Kills a process after some of the writes that a command causes. A server then starts again.

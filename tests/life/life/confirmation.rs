@@ -3,10 +3,11 @@
 use super::{Life, orders::UNPROVEN};
 use crate::{
     failure::Result,
-    model::Subject,
+    model::{Subject, WEEK},
     step::{Decision, Name, Party, Phase, Scope, Setting, Source, Step},
     world::{list, text},
 };
+use serde_json::Value;
 
 impl Life {
     pub(super) fn confirm_first(&mut self) -> Result {
@@ -21,7 +22,11 @@ impl Life {
             papers.confirmation.extend(disabled.map(|(name, _)| format!(" --except {name}")));
         }
         // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
-        self.world.quorate(&self.homes(None)[0], &papers.confirmation).exits(&[0, UNPROVEN])?;
+        let ran = self.world.quorate(&self.homes(None)[0], &papers.confirmation);
+        let may_be_complete = self.model.keys.values().all(|key| key.is_disabled);
+        if !(may_be_complete && ran.code == 0 && ran.json()["complete"] == true) {
+            ran.stays_open(&[0, UNPROVEN])?;
+        }
         *self.recoveries.last_mut().expect("it is planned") = papers;
         self.model.foresee(Step::Recovery(Phase::FirstConfirm));
         Ok(())
@@ -29,7 +34,21 @@ impl Life {
 
     pub(super) fn confirm_last(&mut self) -> Result {
         let ran = self.world.quorate(&self.operator(), &self.recovery().1.confirmation);
-        let report = ran.exits(self.done(Decision::Seal))?.json();
+        let report = ran.json();
+        // Strict mode cannot tell whether a key that was disabled before an earlier recovery is meant to be.
+        let is_meant = |kept: &Value| {
+            self.model
+                .keys
+                .iter()
+                .any(|(name, key)| key.is_disabled && kept["key"] == name.to_string())
+        };
+        let open = ["awaiting", "unrenewed", "unproven", "unsigned"];
+        let is_unsure = ran.is_open()
+            && open.iter().all(|field| list(&report[field]).next().is_none())
+            && (!self.model.doubts.is_empty() || list(&report["disabled"]).any(is_meant));
+        if !is_unsure {
+            ran.exits(self.done(Decision::Seal))?;
+        }
         // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.
         if list(&report["untaken_withdrawals"]).next().is_some() && !self.model.doubts.is_empty() {
             for (name, key) in &mut self.model.keys {
@@ -37,7 +56,46 @@ impl Life {
             }
         }
         self.model.foresee(Step::Recovery(Phase::LastConfirm));
+        self.follow_sealed_gains()?;
         self.resolve_doubts()
+    }
+
+    /// Takes from the reports which of the gains that a roster has sealed since the backup are back.
+    fn follow_sealed_gains(&mut self) -> Result {
+        use Decision::*;
+        for (gain, is_sealed) in std::mem::take(&mut self.model.later_gains) {
+            if !is_sealed || gain.key().is_some_and(|name| !self.model.keys.contains_key(&name)) {
+                continue;
+            }
+            let listed = |name: Name| self.read(&format!("key list --prefix {name}"));
+            let (is_back, effect) = match gain {
+                Grant(name, to) | AddCaller(name, to) => {
+                    (self.granted(name)?.contains(&to), AddCaller(name, to))
+                }
+                Join(party) => (self.members()?.contains(&party), gain),
+                AddClient(party) => {
+                    let clients = self.read("client list")?;
+                    (list(&clients).any(|client| client["name"] == party.to_string()), gain)
+                }
+                Alias(name) => (list(&listed(name)?[0]["aliases"]).next().is_some(), gain),
+                Enable(name) | CancelDeletion(name) => {
+                    (listed(name)?[0]["state"] == "active", Enable(name))
+                }
+                _ => unreachable!("{gain:?} is no gain"),
+            };
+            if is_back {
+                self.model.enact(effect);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the group's members and issuers.
+    fn members(&self) -> Result<Vec<Party>> {
+        let group = &self.read("group list")?[0];
+        let shown = list(&group["members"]).chain(list(&group["issuers"]));
+        let is_shown = |party: &Party| shown.clone().any(|one| one["name"] == party.to_string());
+        Ok(Party::ALL.into_iter().filter(is_shown).collect())
     }
 
     /// A restore lists an ended restriction again if a signer of its end has left. Operators read the
@@ -80,7 +138,7 @@ impl Life {
     }
 
     /// A withdrawal that was only signed, or is newer than the backup, acts if a source has it. The
-    /// model takes that loss from the reports. It takes no gain, and no loss of a key.
+    /// model takes that loss from the reports. It takes no loss of a key.
     fn resolve_doubts(&mut self) -> Result {
         for subject in self.model.doubts.clone() {
             match subject {
@@ -90,13 +148,17 @@ impl Life {
                 }
                 Subject::State(name) if self.model.keys.contains_key(&name) => {
                     let listed = self.read(&format!("key list --prefix {name}"))?;
-                    self.model.key_mut(name).is_disabled |= listed[0]["state"] == "disabled";
+                    let state = self.read(&format!("key show {name}"))?["state"].take();
+                    let has_deletion = list(&state["version_deletions"]).next().is_some();
+                    let (now, key) = (self.model.now, self.model.key_mut(name));
+                    key.is_disabled |= listed[0]["state"] == "disabled";
+                    if has_deletion {
+                        key.versions[0].deletion.get_or_insert(now + WEEK);
+                    }
                 }
                 Subject::Group => {
-                    let group = &self.read("group list")?[0];
-                    let parties = list(&group["members"]).chain(list(&group["issuers"]));
-                    let names: Vec<&str> = parties.map(|party| text(&party["name"])).collect();
-                    self.model.members.retain(|party| names.contains(&&*party.to_string()));
+                    let members = self.members()?;
+                    self.model.members.retain(|party| members.contains(party));
                     self.model.release_leavers();
                 }
                 Subject::Clients => {

@@ -10,7 +10,7 @@ use crate::{
 use serde_json::Value;
 use std::{collections::BTreeSet, fs, io::Write, os::unix::fs::OpenOptionsExt};
 
-const SERVER: &str = "transit";
+pub(super) const SERVER: &str = "transit";
 
 /// The births of the versions that an acknowledged call may have used.
 type Births = BTreeSet<usize>;
@@ -147,7 +147,8 @@ impl Life {
                 }
             } else if let Some(why @ (Refusal::Deleted | Refusal::Disabled)) = refusal {
                 ensure!(
-                    is_refusal(&result),
+                    is_refusal(&result)
+                        || result.is_err() && model.may_be_served_elsewhere(name, newest),
                     Refused,
                     "{name} is {why:?}, and the gateway has {result:?}"
                 );
@@ -160,7 +161,7 @@ impl Life {
                 if let Some(why) = model.refusal(User::Ann, name, version) {
                     ensure!(result.is_err(), Breach, "the gateway opens {sealed:?}: {why:?}");
                     ensure!(
-                        is_refusal(&result),
+                        is_refusal(&result) || model.may_be_served_elsewhere(name, version),
                         Refused,
                         "for {why:?}, the gateway has {result:?}"
                     );

@@ -1,11 +1,9 @@
 //! The last invariant: once faults end, the commands that `doctor` advises lead back to health.
 
-use super::{
-    Life,
-    commands::{CONSENT, CUSTODIANS},
-};
+use super::{Life, commands::CUSTODIANS, orders::WAITS};
 use crate::{
     failure::{Check, Failure, Result, ensure},
+    model::WAIT,
     step::{Committee, Decision::*, Duty, Grantee, Name, Scope, Stage, Step, Target, User},
     world::{list, text},
 };
@@ -32,17 +30,21 @@ impl Life {
                 Failure::new(Check::Health, format!("{finding}: {}", failure.text))
             })?;
             followed.push(finding);
+            if !self.model.cooling.is_empty() {
+                self.pass(WAIT)?;
+            }
         }
         self.eventually(Self::check_data)?;
         self.eventually(Self::check_receipts)?;
         self.check_history()
     }
 
-    /// Returns a step that ends an absence, or a restriction that operators have meant.
+    /// Returns a step that ends an absence, a halt, or what keeps `Ann` from her data.
     fn next_relief(&self) -> Option<Step> {
         let model = &self.model;
         let erasures = model.unerased.minus(model.successors()).iter().map(Step::Erase);
         let starts = model.away.iter().map(Step::Start).chain([Step::StartCoordinator]);
+        let starts = model.outdated.iter().map(|host| Step::Upgrade(*host)).chain(starts);
         let starts = starts.chain(erasures).chain(self.reliefs_of_procedures());
         let waits = model.stuck().map(Step::Veto).into_iter().chain(
             model
@@ -57,19 +59,13 @@ impl Life {
                 .into_iter()
                 .chain(ends)
         });
-        let decisions = model
-            .cooling
-            .iter()
-            .map(|name| EndCoolingOff(*name))
-            .chain([EndHybrid, EndOwner])
-            .chain(model.halted().iter().map(|node| Thaw(Target::Dealings(node))))
-            .chain(of_keys);
+        let decisions = model.halted().iter().map(|node| Thaw(Target::Dealings(node)));
         // The status warns of a version until its date.
         let has_date = model.living().any(|(.., v)| v.deletion.is_some());
         let date = [Step::Month, Step::Plan(EndRefreshRule)].into_iter().filter(|_| has_date);
         starts
             .chain(waits)
-            .chain(decisions.map(Step::Inbox))
+            .chain(decisions.chain(of_keys).map(Step::Inbox))
             .chain(self.ends_of_renewal())
             .chain(date)
             .find(|step| model.is_possible(*step))
@@ -133,13 +129,13 @@ impl Life {
                 if advised.starts_with("cluster replace") {
                     return self.finish_replacement(advised);
                 }
-                format!("{advised} {CONSENT}")
+                format!("{advised} --yes")
             }
             ["share", ..] | ["cluster", "apply"] => {
-                format!("{} {CONSENT}", advised.replace("DURATION", "30d"))
+                format!("{} --yes", advised.replace("DURATION", "30d"))
             }
             ["key", "schedule-rotation", ..] => {
-                format!("{} {CONSENT}", advised.replace("DURATION", "30d"))
+                format!("{} --yes", advised.replace("DURATION", "30d"))
             }
             ["order", "approve", id] if finding["about"] == "freezes" => {
                 format!("freeze lift {id}")
@@ -161,7 +157,7 @@ impl Life {
             // If that finds no key to move, the advice names one to refresh.
             ["cluster", "renew", ..] => {
                 match (self.finish_renewals(), finding["fields"]["key"].as_str()) {
-                    (Err(_), Some(key)) => format!("share refresh {key} {CONSENT}"),
+                    (Err(_), Some(key)) => format!("share refresh {key} --yes"),
                     (result, _) => return result,
                 }
             }
@@ -176,10 +172,9 @@ impl Life {
                 ))?
             }
             ["mandate", "renew", ..] => {
-                return self
-                    .homes(None)
-                    .iter()
-                    .try_for_each(|home| self.world.quorate(home, advised).ok().map(drop));
+                return self.homes(None).iter().try_for_each(|home| {
+                    self.world.quorate(home, advised).may_stay_open(&[0]).map(drop)
+                });
             }
             ["backup", "cover", "--key", ..] => "backup cover --key *".into(),
             ["backup", "cover", ..] => self.command(RenewBackups)?,
@@ -191,7 +186,7 @@ impl Life {
             ["custodian", "check", ..] => return self.check_as_custodians(),
             _ => advised.into(),
         };
-        self.order(&line)?.ok().map(drop)
+        self.order(&line)?.exits(self.advised_codes()).map(drop)
     }
 
     /// Runs a remedy that needs no input. Operators only confirm it, and add their signatures.
@@ -201,17 +196,24 @@ impl Life {
         if self.world.run(&format!("quorate {line} --help")).stdout.contains("  --yes") {
             line += " --yes";
         }
-        self.order(&line)?.ok()?;
+        let mut ran = self.order(&line)?;
         // Each signer runs these.
         if matches!(words[..], ["mandate" | "cluster", "renew", ..]) {
-            self.world.quorate(&self.operator(), &line).ok()?;
+            ran.may_stay_open(self.advised_codes())?;
+            ran = self.world.quorate(&self.operator(), &line);
         }
-        Ok(())
+        ran.exits(self.advised_codes()).map(drop)
+    }
+
+    /// The cooling-off stays in force, and may delay what is advised.
+    fn advised_codes(&self) -> &'static [i32] {
+        if self.model.cooling.is_empty() { &[0] } else { &[0, WAITS] }
     }
 
     fn finish_replacement(&self, advised: &str) -> Result {
         for home in self.homes(None) {
-            if self.world.quorate(&home, &format!("{advised} --yes")).ok()?.json()["done"] == true {
+            let ran = self.world.quorate(&home, &format!("{advised} --yes"));
+            if ran.may_stay_open(self.advised_codes())?.json()["done"] == true {
                 break;
             }
         }

@@ -3,7 +3,7 @@
 use super::Life;
 use crate::{
     failure::{Result, ensure},
-    step::Decision,
+    step::{Decision, Host},
     world::{ARCHIVES, list, text},
 };
 use serde_json::Value;
@@ -20,7 +20,9 @@ pub(super) struct Past {
 
 impl Life {
     pub(super) fn note_freeze_by(&mut self, decision: Decision, author: &str) {
-        if let Decision::Freeze(target) | Decision::FreezeAlone(target) = decision {
+        // Nodes of the last release log no decision's text.
+        let is_logged = !self.model.outdated.iter().any(|host| matches!(host, Host::Node(_)));
+        if is_logged && let Decision::Freeze(target) | Decision::FreezeAlone(target) = decision {
             *self
                 .past
                 .freezes

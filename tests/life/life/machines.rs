@@ -1,16 +1,16 @@
 //! What happens on the servers' machines: starts, erasures, canaries and local freezes.
 
-use super::Life;
+use super::{Life, orders::UNPROVEN};
 use crate::{
     failure::{Result, ensure},
-    model::CANARY,
+    model::{CANARY, OWN},
     step::{Decision, Duty, Node, Step},
 };
 
 /// The reason of each administrator's freeze.
 pub(super) const LOCAL_REASON: &str = "injunction";
 /// The home of the second coordinator.
-const SECOND: &str = "coordinator-2";
+pub(super) const SECOND: &str = "coordinator-2";
 
 impl Life {
     pub(super) fn start(&mut self, node: Node) -> Result {
@@ -31,6 +31,30 @@ impl Life {
         Ok(())
     }
 
+    /// A home believes the end of the owner's rule only from two own nodes. So operators start those
+    /// that are offline, and each then reads the rule.
+    pub(super) fn learn_owners_end(&mut self) -> Result {
+        let has_ended = self.has_pinned_owner && !self.model.has_owner && !self.model.is_down();
+        self.has_pinned_owner = self.model.has_owner;
+        if !has_ended {
+            return Ok(());
+        }
+        for node in self.model.away.iter().filter(|node| *node <= OWN) {
+            let online = self.model.running().iter().filter(|node| *node <= OWN).count();
+            if online < 2 && self.model.is_possible(Step::Start(node)) {
+                self.start(node)?;
+            }
+        }
+        self.eventually(|life| {
+            for operator in life.model.operators {
+                let ran = life.world.quorate(&format!("operator-{operator}"), "cluster owner");
+                let rule = ran.exits(&[0, UNPROVEN])?.json()["owner"].take();
+                ensure!(rule.is_null(), Status, "operator {operator} still has the rule {rule}");
+            }
+            Ok(())
+        })
+    }
+
     /// Returns the home of the first coordinator that runs.
     pub(super) fn coordinator(&self) -> &'static str {
         if self.model.is_coordinator_away { SECOND } else { "coordinator" }
@@ -46,13 +70,15 @@ impl Life {
             self.eventually(|life| {
                 let ran = life.world.quorate(&life.operator(), &line);
                 ensure!(!ran.misses_coordinator(), Command, "it is still missed: {ran:?}");
-                ran.ok()
+                // It proves each version's shares again, for which it needs as many nodes as before.
+                ran.exits(if life.model.can_run_recovery() { &[0] } else { &[0, UNPROVEN] })
             })?;
         }
         self.wait_for_nodes()
     }
 
     pub(super) fn add_coordinator(&mut self) -> Result {
+        self.install_programs();
         let (address, operator) = (self.world.address()?, self.operator());
         let init =
             format!("init --home {SECOND} --name {SECOND} {address} --public-out second.card");
@@ -84,7 +110,9 @@ impl Life {
     pub(super) fn administer(&mut self, node: Node, duty: Duty) -> Result {
         let done = self.done(Decision::Seal);
         let canary = |home: &str, line: String| {
-            self.world.quorate(home, &format!("canary {line}")).exits(done)
+            let ran = self.world.quorate(home, &format!("canary {line}"));
+            let is_file = line.starts_with("appoint") || line.starts_with("approve");
+            if is_file { ran.stays_open(done) } else { ran.exits(done) }
         };
         let local =
             |line: String| self.world.run(&format!("quorate-node {line} --home node-{node}")).ok();

@@ -31,7 +31,7 @@ impl Life {
     pub(super) fn submit_alone(&self, decision: Decision) -> Result {
         let ([author, _], file) = (self.homes(None), self.file("order"));
         let line = format!("{} --order-out {file}", self.command(decision)?);
-        self.world.quorate(&author, &line).ok()?;
+        self.world.quorate(&author, &line).stays_open(&[0])?;
         check_refused(&self.world.quorate(&author, &format!("order submit {file}")))
     }
 }

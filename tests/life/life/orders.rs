@@ -31,11 +31,12 @@ impl Life {
                 (None, self.world.quorate("client", &self.holders_command(decision)?))
             }
             Step::File(_) => (None, self.submit_files(decision)?),
+            Step::Late(_) => (None, self.submit(decision, self.shelved_files(decision))?),
+            Step::Disturbed(_, trouble) => self.approve_in_trouble(decision, trouble, waits)?,
             _ => self.use_inbox(decision)?,
         };
-        // A rule that waits is on the board, and its command is done.
         let is_announced = waits && !decision.is_posting();
-        let ran = ran.exits(if is_announced { &[WAITS] } else { self.done(decision) })?;
+        let ran = self.check_outcome(ran, decision, waits)?;
         if waits {
             let id = if is_announced { ran.digits_after("order veto ")? } else { ran.order()? };
             self.waiting.push((decision, id));
@@ -43,23 +44,52 @@ impl Life {
         self.expect(decision, id, is_announced);
         let [author, submitter] = self.homes(Some(decision));
         self.note_freeze_by(decision, &author);
-        self.model.decide(decision, is_holders);
+        match step {
+            Step::Disturbed(..) => self.model.foresee(step),
+            _ => self.model.decide(decision, is_holders),
+        }
         if decision == StartBackups {
             self.generation = self.steps.len();
         }
         if decision.is_roster() && !waits {
             self.follow_roster(decision, &submitter)?;
         }
-        Ok(())
+        self.dismiss_dropped()
+    }
+
+    /// Checks the exit code of a decision's last command.
+    pub(super) fn check_outcome(&self, ran: Ran, decision: Decision, waits: bool) -> Result<Ran> {
+        let done = self.done(decision);
+        match (waits, decision.is_posting()) {
+            (false, _) => ran.exits(done),
+            (true, false) => ran.exits(&[WAITS]),
+            // A rule that waits is on the board, which only strict mode does not count as done.
+            (true, true) if ran.is_strict => ran.exits(&[&[WAITS], &done[1..]].concat()),
+            (true, true) => ran.exits(done),
+        }
+    }
+
+    /// Returns the ID of a proposal. A freeze acts with its first signature.
+    pub(super) fn check_proposal(&self, ran: Ran, decision: Decision) -> Result<String> {
+        let done = self.done(decision);
+        if matches!(decision, Freeze(_)) { ran.exits(done) } else { ran.stays_open(done) }?.order()
     }
 
     /// Returns the exit codes of a decision that takes effect. Its proof can do without one node.
     pub(super) fn done(&self, decision: Decision) -> &'static [i32] {
         let is_ceremony = matches!(self.model.subjects(decision)[..], [Subject::Shares(_), ..])
             && !matches!(decision, Export(_) | CloseExport(_));
-        let needs_all =
-            decision.is_about_halt() || matches!(decision, RequireApproval(..) | EndApproval(..));
-        let can_spare = !needs_all && self.model.most_missing() == 1;
+        let needs_all = match decision {
+            RequireApproval(..) | EndApproval(..) => true,
+            // It needs ⌈(n + t)/2⌉ members.
+            CancelDeletion(name) => self.model.keys[&name]
+                .versions
+                .iter()
+                .any(|version| version.committee.threshold + 1 == version.committee.nodes.count()),
+            _ => decision.is_about_halt(),
+        };
+        let can_spare =
+            !needs_all && self.model.most_missing() == 1 && !self.model.is_earlier_release;
         if can_spare || is_ceremony { &[0] } else { self.done_by_all() }
     }
 
@@ -78,7 +108,7 @@ impl Life {
         let mut ran = self.world.run(&format!("quorate --home {first} {line}"));
         let ids: BTreeSet<String> = ran.all_digits_after("order approve ").collect();
         for id in ids {
-            ran.exits(self.done(Seal))?;
+            ran.may_stay_open(self.done(Seal))?;
             ran = self.approve(&second, &id);
         }
         Ok(ran)
@@ -100,11 +130,11 @@ impl Life {
             FreezeAlone(_) => return alone(&first),
             Thaw(_) if self.lifts_alone(&first, decision) => return alone(&first),
             RenewMandate => {
-                self.world.quorate(&first, &line).exits(self.done(decision))?;
+                self.world.quorate(&first, &line).may_stay_open(self.done(decision))?;
                 return alone(&second);
             }
             RenewNode(_) => {
-                let id = self.world.quorate(&first, &line).ok()?.order()?;
+                let id = self.world.quorate(&first, &line).stays_open(&[0])?.order()?;
                 return Ok((Some(id), self.world.quorate(&second, &line)));
             }
             _ if self.model.is_dealt(decision) => {
@@ -117,14 +147,14 @@ impl Life {
             }
             _ => {}
         }
-        let id = self.world.quorate(&first, &line).exits(self.done(decision))?.order()?;
+        let id = self.check_proposal(self.world.quorate(&first, &line), decision)?;
         // An order for a new key or client replaces nothing, and is shown without a listing.
         if decision.setting().is_some() && !matches!(decision, Create(..) | AddClient(_)) {
             self.check_shown(&id, &Forecast::new(decision))?;
         }
         let mut ran = self.approve(&second, &id);
         if let Import(name, ..) = decision {
-            ran.ok()?;
+            ran.stays_open(&[0])?;
             ran = self.world.quorate(
                 &first,
                 &format!("key import {name} --from secret --scalar --yes --order {id}"),
@@ -171,7 +201,7 @@ impl Life {
             if let Some(new) =
                 list(&pending()).find(|new| list(&earlier).all(|old| old["id"] != new["id"]))
             {
-                self.approve(approver, text(&new["id"])).exits(&[0, UNPROVEN])?;
+                self.approve(approver, text(&new["id"])).may_stay_open(&[0, UNPROVEN])?;
                 break;
             }
         }
@@ -185,7 +215,7 @@ impl Life {
         let option = if decision.is_roster() { "--roster-out" } else { "--order-out" };
         self.world
             .quorate(&first, &format!("{} {option} {folder}/out", self.command(decision)?))
-            .ok()?;
+            .stays_open(&[0])?;
         let written = fs::read_dir(self.world.path(&folder))?.flatten();
         let mut files: Vec<String> =
             written.map(|file| format!("{folder}/{}", file.file_name().display())).collect();
@@ -193,7 +223,7 @@ impl Life {
         for file in &files {
             self.world
                 .quorate(&second, &self.on_file(decision, &format!("sign {file} --yes")))
-                .ok()?;
+                .stays_open(&[0])?;
         }
         Ok(files)
     }
@@ -206,7 +236,11 @@ impl Life {
     }
 
     fn submit_files(&self, decision: Decision) -> Result<Ran> {
-        let ([first, second], files) = (self.homes(Some(decision)), self.sign_files(decision)?);
+        self.submit(decision, &self.sign_files(decision)?)
+    }
+
+    pub(super) fn submit(&self, decision: Decision, files: &[String]) -> Result<Ran> {
+        let [first, second] = self.homes(Some(decision));
         let submit = |file| match decision {
             Import(name, ..) => self.world.quorate(
                 &first,
@@ -232,7 +266,7 @@ impl Life {
     pub(super) fn withdraw(&self, decision: Decision) -> Result {
         let ([first, second], done) = (self.homes(Some(decision)), self.done(Seal));
         let author = if self.lifts_alone(&first, decision) { second } else { first };
-        let id = self.world.quorate(&author, &self.command(decision)?).exits(done)?.order()?;
+        let id = self.world.quorate(&author, &self.command(decision)?).stays_open(done)?.order()?;
         self.world
             .quorate(&author, &format!("order reject {id} --reason mistake"))
             .exits(done)
@@ -285,6 +319,7 @@ impl Life {
 
     /// Does the administrators' part of a roster that has taken effect.
     pub(super) fn follow_roster(&mut self, decision: Decision, submitter: &str) -> Result {
+        self.install_programs();
         let home = match decision {
             RenewNode(_) => {
                 self.finish_renewals()?;
@@ -312,7 +347,7 @@ impl Life {
     /// Both signers continue, since keys may have changed after their approval.
     pub(super) fn finish_renewals(&self) -> Result {
         let [first, second] = self.homes(None);
-        self.world.quorate(&first, "cluster renew --yes").ok()?;
+        self.world.quorate(&first, "cluster renew --yes").may_stay_open(&[0])?;
         let stage = self.world.quorate(&second, "cluster renew --yes").ok()?.json()["stage"].take();
         ensure!(stage == "closed", Command, "the renewal is at {stage}");
         Ok(())

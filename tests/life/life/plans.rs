@@ -40,7 +40,14 @@ impl Life {
         let id = proposed.order().ok().filter(|_| proposed.json()["stage"] == "open");
         // Otherwise the command has also continued an earlier plan.
         if self.model.unborn.is_empty() {
-            proposed.exits(self.done_by_all())?;
+            match id {
+                Some(_) => proposed.stays_open(self.done_by_all()),
+                // Strict mode reports what an earlier command has left waiting.
+                None if proposed.is_strict && !self.model.waiting.is_empty() => {
+                    proposed.exits(&[self.done_by_all(), &[WAITS]].concat())
+                }
+                None => proposed.exits(self.done_by_all()),
+            }?;
             let is_needed = plan.decisions.iter().any(|decision| self.is_certain(*decision));
             ensure!(id.is_some() || !is_needed, Drift, "nothing is proposed for {plan:?}");
             if let Some(id) = &id {
@@ -73,6 +80,7 @@ impl Life {
         if !is_proven && let Some(ran) = self.release_gains(&plan)? {
             ran.exits(self.done_by_all())?;
         }
+        self.learn_owners_end()?;
         self.eventually(|life| life.check_applied(&plan))?;
         self.end_guards(&plan)
     }
@@ -95,8 +103,17 @@ impl Life {
         plan
     }
 
+    /// Strict mode also fails for a difference that no plan mends. If `plan` confirms that, it is done.
     fn apply_as(&self, signer: usize) -> Ran {
-        self.world.quorate(&self.homes(None)[signer], &format!("apply {FILE} --yes"))
+        let home = &self.homes(None)[signer];
+        let mut ran = self.world.quorate(home, &format!("apply {FILE} --yes"));
+        if ran.is_open()
+            && ran.json()["stage"] != "open"
+            && self.world.quorate(home, &format!("plan {FILE} --check")).code == DRIFT
+        {
+            ran.code = 0;
+        }
+        ran
     }
 
     fn is_certain(&self, decision: Decision) -> bool {
@@ -289,8 +306,10 @@ impl Life {
     fn check_as(&self, home: &str) -> Result<Ran> {
         let ran = self.world.quorate(home, &format!("plan {FILE} --check")).exits(&[0, DRIFT])?;
         let (drift, waiting) = (self.model.drift(), &self.model.waiting);
+        // The last release does not compare a key's state.
+        let is_blind = self.model.is_earlier_release && matches!(drift, Some(Setting::Disabled(_)));
         ensure!(
-            ran.code == DRIFT || drift.is_none() && waiting.is_empty(),
+            ran.code == DRIFT || drift.is_none() && waiting.is_empty() || is_blind,
             Untrue,
             "`plan --check` passes in spite of {drift:?} and {waiting:?}"
         );

@@ -24,11 +24,12 @@ pub(super) struct Papers {
 
 impl Life {
     pub(super) fn fetch(&mut self) -> Result {
-        // A member that was replaced before it dealt is missed until a repair, but the copy is whole.
-        let is_damaged = self.model.living().any(|(.., v)| v.holders != v.committee.nodes);
+        // A member that was replaced or went offline before it dealt is missed, but the copy is whole.
+        let is_damaged = !self.model.is_whole();
         self.eventually(|life| {
             let ran = life.world.quorate(&life.operator(), "backup fetch copy");
-            let is_explained = ran.stdout.contains("too few members have dealt");
+            let is_explained =
+                ran.stdout.contains("too few members have dealt") && ran.json()["whole"] != false;
             ran.exits(if is_damaged && is_explained { &[0, 6] } else { &[0] })
         })?;
         self.copied_generation = self.generation;
@@ -83,7 +84,8 @@ impl Life {
         if matches!(source, Source::Disks(_)) && !recovery.losses.is_empty() {
             check_refused(&self.world.quorate(&self.operator(), &line))?;
         }
-        let plan = self.world.quorate(&self.operator(), &(line + &consent(&recovery))).ok()?.json();
+        let plan = self.world.quorate(&self.operator(), &(line + &consent(&recovery)));
+        let plan = plan.stays_open(&[0])?.json();
         let papers = self.recoveries.last_mut().expect("it is planned");
         (papers.codes, papers.digits) = (codes, format!("{:.16}", text(&plan["recovery"])));
         self.discard("copy")?;
@@ -185,7 +187,7 @@ impl Life {
         let (recovery, Papers { folder, codes, .. }) = self.recovery();
         let line =
             format!("recovery sign {folder} --node-codes {codes} --yes{}", consent(&recovery));
-        self.world.quorate(&self.homes(None)[0], &line).ok()?;
+        self.world.quorate(&self.homes(None)[0], &line).stays_open(&[0])?;
         self.model.foresee(Step::Recovery(Phase::Sign));
         Ok(())
     }

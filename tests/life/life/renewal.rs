@@ -47,7 +47,7 @@ impl Life {
                     "no word of the halt: {ran:?}"
                 );
                 if stage == Stage::Propose {
-                    self.notes.order = ran.ok()?.order()?;
+                    self.notes.order = ran.stays_open(&[0])?.order()?;
                 } else if before.cools_off(stage) {
                     self.note_announcement(&ran.exits(&[WAITS])?)?;
                 } else {
@@ -74,10 +74,11 @@ impl Life {
         let (world, home) = (&self.world, format!("node-{node}"));
         fs::rename(world.path(&home), world.path(DEAD))?;
         let ([first, _], address) = (self.homes(None), world.reserve()?);
+        let consent = self.loss_consent();
         let own = if self.model.is_own(node) { "--own" } else { "" };
         let anew = if self.model.successors().has(node) { "--anew" } else { "" };
         let mut operator = world.converse(&format!(
-            "quorate --home {first} cluster replace {node} --invite --endpoint {address} {own} {anew} --yes"
+            "quorate --home {first} cluster replace {node} --invite --endpoint {address} {own} {anew} {consent} --yes"
         ));
         let (invitation, kek) = (operator.word_after("quorate-node join ")?, self.file("kek"));
         let mut administrator = world.converse(&format!(
@@ -87,7 +88,7 @@ impl Life {
         administrator.answer(&operator.word_after("\ncode ")?)?;
         operator.answer(&code)?;
         world.finish(administrator).ok()?;
-        let order = world.finish(operator).ok()?.digits_after("proposed as order ")?;
+        let order = world.finish(operator).stays_open(&[0])?.digits_after("proposed as order ")?;
         self.notes = Notes { code, order };
         self.world.start_server(&home);
         Ok(())
@@ -107,7 +108,9 @@ impl Life {
     fn run_stage(&mut self, stage: Stage, victim: Option<Victim>) -> Result<Ran> {
         let (renewal, code) = (self.model.advanced_by(stage), &self.notes.code);
         let command = match renewal {
-            Some(Renewal { node, is_replacement: true, .. }) => format!("cluster replace {node}"),
+            Some(Renewal { node, is_replacement: true, .. }) => {
+                format!("cluster replace {node} {}", self.loss_consent())
+            }
             Some(Renewal { node, .. }) if stage != Stage::Continue => {
                 format!("cluster renew {node}")
             }
@@ -116,7 +119,9 @@ impl Life {
         let mut line = match (stage, renewal) {
             (Stage::Propose, _) => format!("{command} --node-file next.card --code {code} --yes"),
             (Stage::Approve, _) => format!("{command} --code {code} --yes"),
-            (Stage::Resume, Some(due)) => format!("order resume {}", self.id_of(due.roster())),
+            (Stage::Resume, Some(due)) => {
+                format!("order resume {} {}", self.id_of(due.roster()), self.loss_consent())
+            }
             _ => format!("{command} --yes"),
         };
         let home = &self.homes(None)[usize::from(stage != Stage::Propose)];

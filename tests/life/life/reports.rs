@@ -87,6 +87,9 @@ impl Life {
             let right: &[&str] = match key {
                 None if self.model.unborn.contains(&name) => &["absent", "pending"],
                 None => &["absent"],
+                Some(key) if self.model.is_past(key.deletion) && key.is_deletion_agreed => {
+                    &["destroyed", "absent"]
+                }
                 Some(key) if self.model.is_past(key.deletion) => {
                     &["pending-deletion", "destroyed", "absent"]
                 }
@@ -247,7 +250,7 @@ impl Life {
     }
 
     /// A due schedule creates its version on the key's present committee. If something may keep it
-    /// from that, and does, operators end it.
+    /// from that, and does, the status must say so, and operators end the schedule.
     pub(super) fn follow_schedule(&mut self, name: Name) -> Result {
         let (key, must_rotate) = (self.model.keys[&name].clone(), self.model.must_rotate(name));
         let has_rotated = |life: &mut Self| -> Result<bool> {
@@ -267,6 +270,13 @@ impl Life {
             Ok(has_rotated)
         };
         if key.deletion.is_none() && !self.eventually(has_rotated)? {
+            self.eventually(|life| {
+                let findings = life.read("cluster status")?["findings"].to_string();
+                let is_shown =
+                    findings.contains(&name.to_string()) || life.model.is_earlier_release;
+                ensure!(is_shown, Status, "the schedule of {name} has not run: {findings}");
+                Ok(())
+            })?;
             self.order(&format!("key schedule-rotation {name} --end"))?.exits(self.done(Seal))?;
         }
         if has_rotated(self)? {
@@ -291,14 +301,22 @@ impl Life {
         Ok(epochs)
     }
 
-    /// Under the cluster's rule, no share lasts a month.
+    /// Under the cluster's rule, no share lasts a month, unless a member is missing or halted.
     pub(super) fn check_refreshed(&self, before: &BTreeMap<usize, u64>) -> Result {
         let now = self.epochs()?;
-        ensure!(
-            before.iter().all(|(birth, epoch)| now.get(birth) > Some(epoch)),
-            Status,
-            "in a month under the refresh rule, the epochs {before:?} became {now:?}"
-        );
+        for (name, number, version) in self.model.living() {
+            let Some(epoch) = before.get(&version.birth) else { continue };
+            let is_newer = now.get(&version.birth) > Some(epoch);
+            match self.model.is_refreshed(name, version) {
+                Some(true) => {
+                    ensure!(is_newer, Status, "the rule leaves {name} version {number} as it is");
+                }
+                Some(false) => {
+                    ensure!(!is_newer, Breach, "the rule deals {name} to a suspect");
+                }
+                None => {}
+            }
+        }
         Ok(())
     }
 

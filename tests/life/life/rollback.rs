@@ -48,7 +48,9 @@ impl Life {
     fn set_rollback(&self, wait: &str, codes: &[i32]) -> Result {
         fs::write(self.world.path("rollback.toml"), format!("[rules]\nquick_rollback = '{wait}'"))?;
         let [first, second] = self.homes(None);
-        self.world.quorate(&first, "apply rollback.toml --yes").exits(self.done(Decision::Seal))?;
+        self.world
+            .quorate(&first, "apply rollback.toml --yes")
+            .stays_open(self.done(Decision::Seal))?;
         self.world.quorate(&second, "apply rollback.toml --yes").exits(codes).map(drop)
     }
 }

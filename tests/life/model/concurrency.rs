@@ -7,7 +7,7 @@ use crate::step::{
 };
 
 impl Model {
-    /// Returns whether a decision takes effect with one proposal and one approval.
+    /// Returns whether a decision needs one proposal and one approval.
     fn is_plain(&self, decision: Decision) -> bool {
         let has_own_course = matches!(
             decision,
@@ -17,15 +17,17 @@ impl Model {
             && !has_own_course
             && !decision.is_roster()
             && !self.is_dealt(decision)
-            && !self.must_wait(decision)
             && decision.key().is_none_or(|name| !self.is_lost(name))
     }
 
     /// Returns whether two decisions lead to one cluster, whichever comes first.
     pub(super) fn commute(&self, one: Decision, other: Decision) -> bool {
+        let take = |model: &Self, decision| {
+            (model.is_plain(decision) && !model.must_wait(decision) && !model.overtakes(decision))
+                .then(|| model.after(decision))
+        };
         let result = |first, second| {
-            let between = self.is_plain(first).then(|| self.after(first))?;
-            let mut end = between.is_plain(second).then(|| between.after(second))?;
+            let mut end = take(&take(self, first)?, second)?;
             let versions = end.keys.values_mut().flat_map(|key| &mut key.versions);
             versions.for_each(|version| version.birth = 0);
             Some(format!("{end:?}"))

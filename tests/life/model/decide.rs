@@ -6,7 +6,7 @@ use super::{
 use crate::step::{
     Committee,
     Decision::{self, *},
-    Grantee, Name, Node, Nodes, Party, Scheme, Scope, Stage, Target,
+    Grantee, Host, Name, Node, Nodes, Party, Scheme, Scope, Stage, Target,
 };
 
 impl Model {
@@ -15,6 +15,10 @@ impl Model {
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
         if let RenewNode(node) = decision {
             self.copied = self.copied.without(node);
+        }
+        if self.overtakes(decision) {
+            let overtaken = self.rivals(decision);
+            self.waiting.retain(|waiting| !overtaken.contains(&waiting.decision));
         }
         let rivals = self.rivals(decision);
         for waiting in &mut self.waiting {
@@ -38,6 +42,7 @@ impl Model {
             }
             return;
         }
+        self.outdate_files(decision, false);
         let after = self.after(decision);
         self.members.retain(|member| after.members.contains(member));
         for (name, key) in &mut self.keys {
@@ -46,8 +51,9 @@ impl Model {
         self.waiting.push(signed);
     }
 
-    /// Takes a decision that has all its signatures, and never reaches the nodes.
+    /// Takes a decision that has all its signatures, and has not reached the nodes.
     pub(crate) fn leave_unsubmitted(&mut self, decision: Decision) {
+        self.shelve(decision);
         let withdrawn = self.withdrawn(decision);
         self.doubts.extend(withdrawn);
         if let Some(copy) = &mut self.copy {
@@ -187,12 +193,14 @@ impl Model {
         after
     }
 
-    pub(super) fn enact(&mut self, decision: Decision) {
+    pub(crate) fn enact(&mut self, decision: Decision) {
         self.apply(self.signed(decision));
     }
 
     /// Puts a decision into effect.
     pub(crate) fn apply(&mut self, Waiting { decision, signers, since, is_stranded, .. }: Waiting) {
+        self.outdate_files(decision, true);
+        self.note_later_gain(decision);
         if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
             self.key_mut(name).apply(decision, since);
         }
@@ -208,6 +216,7 @@ impl Model {
                 self.suspects = self.suspects.without(node);
                 self.unerased = self.unerased.without(node);
                 self.canaries.remove(&node);
+                self.upgrade(Host::Node(node));
                 self.copy.iter_mut().for_each(|copy| copy.away = copy.away.with(node));
             }
             _ => {}
@@ -222,7 +231,7 @@ impl Model {
                 let Version { committee, absences, .. } = *self.keys[&name].newest();
                 self.add_version(name, committee);
                 // Without an absent member the command states no number, and the key keeps its own.
-                if committee.nodes.and(self.away).count() == 0 {
+                if committee.nodes.and(self.away).count() == 0 && self.keeps_absences() {
                     self.allow_absences(name, absences.try_into().expect("a committee is small"));
                 }
             }
@@ -231,9 +240,13 @@ impl Model {
                 self.reshare(|key, v| (key == name).then_some((v.terms(), absent)));
             }
             ScheduleRefresh(name) => {
-                self.reshare(|key, v| (key == name).then_some((v.terms(), v.absences)));
+                self.follow_key(name, Version::terms);
             }
-            Move(name, to) => self.reshare(|key, v| (key == name).then_some((to, v.absences))),
+            Move(name, to) => self.follow_key(name, |_| to),
+            // The holder's deletion may lapse with the mandate.
+            Delete(name) => {
+                self.key_mut(name).is_deletion_agreed = self.is_whole() && name != Name::Shop;
+            }
             Drain(from, to) => self.follow(|version| {
                 let Committee { threshold, nodes } = version.terms();
                 nodes
@@ -309,6 +322,7 @@ impl Key {
             approvals: [].into(),
             is_disabled: false,
             deletion: None,
+            is_deletion_agreed: false,
             has_alias: false,
             is_exportable: scheme == Scheme::Decrypt && name != Name::Shop,
             export: None,

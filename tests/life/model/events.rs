@@ -1,7 +1,7 @@
 //! What each step does, and what time does.
 
-use super::{Hours, MONTH, Model, WAIT, Waiting};
-use crate::step::{Course, Decision, Extra, Name, Node, Phase, Source, Stage, Step, Victim};
+use super::{Hours, MONTH, Model, Version, WAIT, Waiting};
+use crate::step::{Course, Decision, Extra, Host, Name, Node, Phase, Source, Stage, Step, Victim};
 
 impl Model {
     /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
@@ -13,7 +13,17 @@ impl Model {
                 self.decide(other, false);
             }
             Step::Disturbed(decision, trouble) => self.decide_in_trouble(decision, trouble),
-            Step::With(Extra::SecondCoordinator) => self.has_second_coordinator = true,
+            Step::With(Extra::EarlierRelease) => self.begin_outdated(),
+            Step::With(Extra::SecondCoordinator) => {
+                self.has_second_coordinator = true;
+                if !self.outdated.is_empty() {
+                    self.outdated.insert(Host::SecondCoordinator);
+                }
+            }
+            Step::With(Extra::Strict) => self.is_strict = true,
+            Step::Upgrade(host) => self.upgrade(host),
+            Step::Late(decision) => self.submit_late(decision),
+            Step::Overdue => self.become_overdue(),
             Step::With(Extra::Traffic) => self.has_traffic = true,
             Step::StopCoordinator | Step::StartCoordinator => {
                 self.is_coordinator_away = step == Step::StopCoordinator;
@@ -47,7 +57,10 @@ impl Model {
                 self.waiting.retain(|waiting| waiting.decision != decision);
                 self.renewal.take_if(|renewal| renewal.roster() == decision);
             }
-            Step::Stop(node) => self.away = self.away.with(node),
+            Step::Stop(node) => {
+                self.away = self.away.with(node);
+                self.keys.values_mut().for_each(|key| key.is_deletion_agreed = false);
+            }
             Step::Start(node) => {
                 if self.start(node) {
                     self.foresee(Step::Wait);
@@ -56,7 +69,7 @@ impl Model {
             Step::Wait => self.pass(WAIT).into_iter().for_each(|due| self.apply(due)),
             Step::Month => {
                 self.foresee(Step::Wait);
-                self.pass(MONTH);
+                self.pass_month();
                 for name in self.due_schedules() {
                     if self.must_rotate(name) {
                         self.add_version(name, self.keys[&name].newest().committee);
@@ -126,6 +139,26 @@ impl Model {
             self.behind = self.behind.iter().chain(self.away.iter()).collect();
         }
         due
+    }
+
+    /// A refresh under the rule leaves out the members that it can do without, or waits for them.
+    pub(crate) fn pass_month(&mut self) {
+        self.pass(MONTH);
+        for key in self.keys.values_mut().filter(|_| self.has_refresh_rule) {
+            for version in key.versions.iter_mut().filter(|version| version.absences > 0) {
+                version.holders = version.holders.minus(self.away).minus(key.frozen_at);
+                version.absentee = None;
+            }
+        }
+    }
+
+    /// Returns whether the rule refreshes a version that is due; `None` if it may.
+    pub(crate) fn is_refreshed(&self, name: Name, version: &Version) -> Option<bool> {
+        let nodes = version.committee.nodes;
+        if self.halts(nodes) {
+            return Some(false);
+        }
+        (self.serving(name, version) == nodes).then_some(true)
     }
 
     /// Under the refresh rule, gives a running node its shares of the versions that were created without

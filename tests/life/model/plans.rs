@@ -107,6 +107,7 @@ impl Model {
             }
             if let Create(name, ..) = decision
                 && state.is_blocked(decision, file)
+                && (self.waiting.is_empty() || self.is_blocked(decision, file))
                 && !file.has(Setting::CoolingOff(Some(name)))
             {
                 plan.blocked.insert(name);
@@ -221,7 +222,7 @@ impl Model {
             self.foresee(Step::Veto(decision));
         }
         if let Course::Outage(node) = course {
-            self.away = self.away.with(node);
+            self.foresee(Step::Stop(node));
         }
         if let Some(plan) = self.forecast(self.file()) {
             self.take_plan(&plan, course);
@@ -246,6 +247,7 @@ impl Model {
         self.is_backup_mistyped &=
             !plan.decisions.iter().any(|d| matches!(d, StartBackups | RenewBackups));
         self.unborn.extend(&plan.blocked);
+        self.forget_fresh_files();
         // A file names no revoked client, so a plan may drop what those were left with.
         let is_kept = |party: &Party| !self.revoked.contains(party);
         self.members.retain(is_kept);

@@ -13,12 +13,16 @@ use crate::step::{
 /// Bounds the cost of the checks after each step.
 const MAX_VERSIONS: usize = 3;
 /// The owner's rule names the nodes up to this one, and allows as many others.
-const OWN: Node = 3;
+pub(crate) const OWN: Node = 3;
 
 impl Model {
     pub(crate) fn is_possible(&self, step: Step) -> bool {
         match step {
             _ if self.recovery.as_ref().is_some_and(|r| !self.fits_recovery(r, step)) => false,
+            _ if !self.outdated.is_empty() && !self.fits_upgrade(step) => false,
+            Step::Upgrade(host) => self.can_upgrade(host),
+            Step::Late(decision) => self.takes_late(decision).is_some(),
+            Step::Overdue => self.can_become_overdue(),
             Step::Inbox(Create(Name::Shop, ..)) => false,
             // Only a file states all that an unfinished plan may have left under a name.
             Step::Inbox(decision)
@@ -81,12 +85,16 @@ impl Model {
             Step::StartCoordinator => self.is_coordinator_away,
             Step::With(extra) => {
                 let has = match extra {
+                    Extra::EarlierRelease => {
+                        self.is_earlier_release || self.has_second_coordinator || self.has_traffic
+                    }
+                    Extra::Strict => self.is_strict,
                     Extra::SecondCoordinator => self.has_second_coordinator,
                     Extra::Traffic => self.has_traffic,
                 };
                 !has && self.births == 0 && self.cooling.is_empty() && self.away.count() == 0
             }
-            Step::Month if self.has_refresh_rule && !self.can_refresh_all() => false,
+            Step::Month if self.has_refresh_rule && self.has_stalled_key() => false,
             Step::Month if self.is_yearly_version_near() => false,
             Step::Wait | Step::Month => self.stuck().is_none(),
             Step::Fetch => self.backs_up_keys() && !self.keys.is_empty(),
@@ -170,7 +178,7 @@ impl Model {
             && !self.awaits(decision)
             && !outgrows_drain
             && !self.crosses_renewal(decision)
-            && (may_contest || self.rivals(decision).is_empty())
+            && (may_contest || self.rivals(decision).is_empty() || self.overtakes(decision))
     }
 
     /// Returns whether a decision creates a version at once, if its order allows one absence.
@@ -449,7 +457,7 @@ impl Model {
             && self.mandate.iter().all(|mandate| mandate_follows(mandate.committee))
     }
 
-    /// The model does not follow a refresh under the cluster's rule that is held up, or lacks a member.
+    /// The rule's start may refresh any key at once, and the model would not know which.
     fn can_refresh_all(&self) -> bool {
         self.is_whole()
             && !self.has_stalled_key()

@@ -56,6 +56,29 @@ impl Model {
         self.copy.as_ref().is_some_and(|copy| copy.rosters < self.rosters)
     }
 
+    /// Tells the copy of the backup of a decision in effect.
+    pub(super) fn note_later_gain(&mut self, decision: Decision) {
+        use Decision::*;
+        let Some(mut copy) = self.copy.take() else { return };
+        let is_known = decision.key().is_none_or(|name| copy.keys.contains_key(&name));
+        match decision {
+            Grant(..) | AddCaller(..) | Join(_) | AddClient(_) | Enable(_) | Alias(_)
+            | CancelDeletion(_)
+                if is_known =>
+            {
+                copy.later_gains.push((decision, false))
+            }
+            _ if decision.is_roster() => {
+                for (gain, is_sealed) in &mut copy.later_gains {
+                    *is_sealed = true;
+                    copy.doubts.extend(self.subjects(*gain));
+                }
+            }
+            _ => {}
+        }
+        self.copy = Some(copy);
+    }
+
     /// Returns `None` unless the disks are known to suffice for all versions of a key, or for none.
     fn is_saved(&self, name: Name, disks: Nodes) -> Option<bool> {
         let versions = || self.living().filter(|(key, ..)| *key == name).map(|(.., v)| v);
@@ -85,12 +108,7 @@ impl Model {
         let has_servers = !matches!(recovery.next, Phase::Sign | Phase::Deal);
         let has_keys = !self.is_down();
         match step {
-            Step::Recovery(Phase::Run) => self.living().all(|(.., v)| {
-                v.alternatives
-                    .iter()
-                    .chain([&v.committee])
-                    .all(|c| c.nodes.and(self.away).count() <= c.most_absences())
-            }),
+            Step::Recovery(Phase::Run) => self.can_run_recovery(),
             Step::Recovery(_) | Step::Kill(_) | Step::Wait | Step::Start(_) => true,
             Step::Stop(_) => has_servers && self.away.count() == 0,
             Step::RestartCoordinator | Step::StopCoordinator | Step::StartCoordinator => {
@@ -104,6 +122,13 @@ impl Model {
             }
             _ => false,
         }
+    }
+
+    /// Returns whether enough members of each version are online for `recovery run` to count it as back.
+    pub(crate) fn can_run_recovery(&self) -> bool {
+        let mut committees =
+            self.living().flat_map(|(.., v)| v.alternatives.iter().chain([&v.committee]));
+        committees.all(|c| c.nodes.and(self.away).count() <= c.most_absences())
     }
 
     /// No earlier rule binds before the confirmation, and only that settles the model's doubts.
@@ -204,6 +229,9 @@ impl Model {
         *self = Self {
             away: nodes.minus(copy.running()),
             files: self.files.clone(),
+            shelved: self.shelved.clone(),
+            outdated: self.outdated.clone(),
+            is_earlier_release: self.is_earlier_release,
             unborn: &self.unborn | &copy.unborn,
             has_owner: self.has_owner || copy.has_owner,
             has_second_coordinator: false,
@@ -251,6 +279,7 @@ impl Model {
         self.freezes.retain(|_, lone| lone.is_none_or(|f| self.operators.contains(&f.author)));
         self.keys.retain(|_, key| key.deletion.is_none_or(|date| self.now < date));
         self.end_orphaned_rules();
+        self.outdate_all_files();
         for key in self.keys.values_mut() {
             key.is_disabled |= key.deletion.take().is_some();
             key.has_former_schedule |= key.rotation.is_some();

@@ -42,7 +42,14 @@ impl Model {
 
     /// Reshares versions that keep their number of allowed absences.
     pub(super) fn follow(&mut self, target: impl Fn(&Version) -> Option<Committee>) {
-        self.reshare(|_, version| Some((target(version)?, version.absences)));
+        let keeps = usize::from(self.keeps_absences());
+        self.reshare(|_, version| Some((target(version)?, keeps * version.absences)));
+    }
+
+    /// The same for all versions of one key.
+    pub(super) fn follow_key(&mut self, name: Name, target: impl Fn(&Version) -> Committee) {
+        let births: Vec<_> = self.keys[&name].versions.iter().map(|v| v.birth).collect();
+        self.follow(|version| births.contains(&version.birth).then(|| target(version)));
     }
 
     /// Gives new shares to each version for which `target` names a committee and its allowed absences.
@@ -72,7 +79,9 @@ impl Model {
     pub(super) fn change_roster(&mut self, decision: Decision) {
         self.rosters += 1;
         self.renewal.take_if(|renewal| renewal.next != Stage::Propose);
-        self.keys.values_mut().for_each(|key| key.export = None);
+        for key in self.keys.values_mut() {
+            (key.export, key.is_deletion_agreed) = (None, false);
+        }
         if !matches!(decision, AddNode(_) | Seal) {
             for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
                 let was_member = |node: &Node| version.former.iter().any(|c| c.nodes.has(*node));
@@ -139,6 +148,18 @@ impl Model {
     /// that only the offline nodes hold.
     pub(crate) fn may_hide_key(&self) -> bool {
         !self.unborn.is_empty() && self.away.count() >= if self.is_earlier_release { 1 } else { 2 }
+    }
+
+    /// Returns whether too few members may vouch for a due deletion, since an offline one could hold its
+    /// cancellation. A roster's signers then have to accept the key's loss.
+    pub(crate) fn may_doubt_deletion(&self) -> bool {
+        let mut versions =
+            self.keys.values().flat_map(|key| key.versions.iter().map(move |v| (key, v)));
+        versions.any(|(key, Version { committee, deletion, .. })| {
+            self.is_past(key.deletion.or(*deletion))
+                && committee.nodes.and(self.away).count() > 0
+                && committee.nodes.minus(self.away).count() <= committee.threshold
+        })
     }
 
     pub(crate) fn has_stalled_key(&self) -> bool {

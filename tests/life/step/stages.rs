@@ -66,12 +66,33 @@ pub(crate) enum Trouble {
     Cut(Victim),
 }
 
-/// A server that only some lives have.
+/// What only some lives have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extra {
+    /// All parties begin with the programs of the last release.
+    EarlierRelease,
     SecondCoordinator,
     /// A Transit gateway of `Ann`, whose caller never rests.
     Traffic,
+    /// Commands exit with 0 only for what is in effect.
+    Strict,
+}
+
+impl Extra {
+    pub(crate) const ALL: [Self; 4] =
+        [Self::EarlierRelease, Self::SecondCoordinator, Self::Traffic, Self::Strict];
+}
+
+/// A machine whose programs are upgraded together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Host {
+    Node(Node),
+    Coordinator,
+    SecondCoordinator,
+    /// That of the operator in this seat.
+    Operator(usize),
+    /// That of the gateway and of the clients' commands.
+    Clients,
 }
 
 /// What a node's administrator does.

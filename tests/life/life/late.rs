@@ -1,0 +1,44 @@
+//! Orders that come late: one that is stale or has expired is refused, and one that is due is carried out.
+
+use super::{Life, mistakes::check_refused};
+use crate::{
+    failure::Result,
+    model::WAIT,
+    step::{Decision, Name, Step},
+};
+
+impl Life {
+    pub(super) fn shelve(&mut self, decision: Decision) -> Result {
+        self.shelved.push((decision, self.sign_files(decision)?));
+        self.model.leave_unsubmitted(decision);
+        Ok(())
+    }
+
+    pub(super) fn shelved_files(&self, decision: Decision) -> &[String] {
+        &self.shelved.iter().rfind(|(other, _)| *other == decision).expect("it was signed").1
+    }
+
+    pub(super) fn submit_late(&mut self, decision: Decision) -> Result {
+        if self.model.takes_late(decision) == Some(true) {
+            self.decide(Step::Late(decision), decision)?;
+        } else {
+            check_refused(&self.submit(decision, self.shelved_files(decision))?)?;
+        }
+        self.model.unshelve(decision);
+        Ok(())
+    }
+
+    /// Nobody repeats the order: the coordinator has to.
+    pub(super) fn let_order_become_overdue(&mut self) -> Result {
+        let before = self.model.clone();
+        self.pass(WAIT)?;
+        self.model.let_order_fall_due();
+        if before.living().all(|(.., version)| version.absences == 0) {
+            self.eventually(|life| life.check_access(&Name::ALL))?;
+        }
+        before.away.iter().try_for_each(|node| self.start(node))?;
+        self.wait()?;
+        self.model.doubt_absent_holders(&before);
+        Ok(())
+    }
+}

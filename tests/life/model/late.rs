@@ -1,0 +1,132 @@
+//! Orders that come late: files that were put aside, and orders that others overtake or that fall due
+//! during an outage.
+
+use super::{Hours, Model, Subject, WAIT, WEEK};
+use crate::step::{
+    Decision::{self, *},
+    Name, Step,
+};
+
+/// The checks let some hours pass that the model does not count.
+const CERTAINLY_FRESH: Hours = WEEK - 48;
+
+/// A signed file that nobody has submitted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Shelved {
+    decision: Decision,
+    since: Hours,
+    /// Another order about its subject, or a roster, has taken effect.
+    is_stale: bool,
+}
+
+impl Model {
+    /// The model follows files about grants, the group and a key's state, unless they have a date.
+    pub(super) fn shelve(&mut self, decision: Decision) {
+        self.shelved.retain(|file| file.decision != decision);
+        let is_followed =
+            matches!(
+                self.subjects(decision)[..],
+                [Subject::Grants(_) | Subject::State(_) | Subject::Group]
+            ) && !matches!(decision, Delete(_) | DeleteVersion(_) | CancelDeletion(_));
+        if is_followed && decision.key() != Some(Name::Shop) && self.rivals(decision).is_empty() {
+            self.shelved.push(Shelved { decision, since: self.now, is_stale: false });
+        }
+    }
+
+    pub(crate) fn shelved(&self) -> impl Iterator<Item = Decision> {
+        self.shelved.iter().map(|file| file.decision)
+    }
+
+    /// Returns whether the nodes take a file now; `None` if the model does not know.
+    pub(crate) fn takes_late(&self, decision: Decision) -> Option<bool> {
+        let file = self.shelved.iter().find(|file| file.decision == decision)?;
+        if file.is_stale || file.since + WEEK < self.now {
+            return Some(false);
+        }
+        let is_calm = self.rivals(decision).is_empty()
+            && !self.waiting.iter().any(|waiting| waiting.decision.is_roster());
+        let is_fresh = self.now < file.since + CERTAINLY_FRESH;
+        (is_calm && is_fresh && self.is_possible(Step::File(decision))).then_some(true)
+    }
+
+    pub(super) fn submit_late(&mut self, decision: Decision) {
+        if self.takes_late(decision) == Some(true) {
+            self.decide(decision, false);
+        }
+        self.unshelve(decision);
+    }
+
+    pub(crate) fn unshelve(&mut self, decision: Decision) {
+        self.shelved.retain(|file| file.decision != decision);
+    }
+
+    /// A decision in effect outdates files. One that waits may do so, by the part of it that restricts.
+    pub(super) fn outdate_files(&mut self, by: Decision, is_in_effect: bool) {
+        let (subjects, mut files) = (self.subjects(by), std::mem::take(&mut self.shelved));
+        files.retain_mut(|file| {
+            let is_rival = self.subjects(file.decision).iter().any(|s| subjects.contains(s));
+            file.is_stale |= is_in_effect && (is_rival || by.is_roster());
+            file.is_stale || !is_rival
+        });
+        self.shelved = files;
+    }
+
+    /// A plan can have further orders than its decisions.
+    pub(super) fn forget_fresh_files(&mut self) {
+        self.shelved.retain(|file| file.is_stale);
+    }
+
+    /// A recovery has a new roster, and may have obeyed each withdrawal already.
+    pub(super) fn outdate_all_files(&mut self) {
+        self.shelved.retain(|file| matches!(file.decision, Join(_) | Enable(_) | Alias(_)));
+        self.shelved.iter_mut().for_each(|file| file.is_stale = true);
+    }
+
+    /// Returns whether a decision takes effect at once, and so ends all that waits about its subject.
+    pub(super) fn overtakes(&self, decision: Decision) -> bool {
+        let ends = |rival: &Decision| match (decision, rival) {
+            (Disable(_) | Enable(_) | Delete(_), Alias(_)) | (Refresh(_), Move(..)) => true,
+            // A joiner is under the group's approval rules while it waits.
+            (Leave(_), Join(_)) => !self.has_had_approvals,
+            _ => false,
+        };
+        let rivals = self.rivals(decision);
+        !rivals.is_empty() && rivals.iter().all(ends) && !self.must_wait(decision)
+    }
+
+    /// Returns whether only offline nodes keep the one waiting order from being carried out.
+    pub(super) fn can_become_overdue(&self) -> bool {
+        let mut online = self.clone();
+        let has_own_wait = self.away.iter().any(|node| online.start(node));
+        self.waiting.len() == 1
+            && self.renewal.is_none()
+            && self.stuck().is_some_and(|decision| !decision.is_roster())
+            && !has_own_wait
+            && online.stuck().is_none()
+    }
+
+    /// An order that allows an absence may have done without the nodes that have returned.
+    pub(super) fn become_overdue(&mut self) {
+        let before = self.clone();
+        self.let_order_fall_due();
+        before.away.iter().for_each(|node| _ = self.start(node));
+        self.foresee(Step::Wait);
+        self.doubt_absent_holders(&before);
+    }
+
+    pub(crate) fn let_order_fall_due(&mut self) {
+        self.now += WAIT;
+        self.expire();
+    }
+
+    /// Forgets that the nodes which were offline `before` hold the versions that have moved since.
+    pub(crate) fn doubt_absent_holders(&mut self, before: &Self) {
+        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+            let is_same =
+                |old: &super::Version| (old.birth, old.moves()) == (version.birth, version.moves());
+            if version.absences > 0 && !before.living().any(|(.., old)| is_same(old)) {
+                version.holders = version.holders.minus(before.away);
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! A rolling upgrade from the last release, in the manual's order: nodes, coordinators, and then the rest.
+
+use super::Model;
+use crate::step::{Decision, Host, Step};
+
+impl Model {
+    pub(super) fn begin_outdated(&mut self) {
+        let others = [Host::Coordinator, Host::Clients].into_iter();
+        let operators = (0..self.operators.len()).map(Host::Operator);
+        self.outdated = self.nodes.iter().map(Host::Node).chain(others).chain(operators).collect();
+        self.is_earlier_release = true;
+    }
+
+    pub(super) fn can_upgrade(&self, host: Host) -> bool {
+        let rank = |host: &Host| match host {
+            Host::Node(_) => 0,
+            Host::Coordinator | Host::SecondCoordinator => 1,
+            Host::Operator(_) | Host::Clients => 2,
+        };
+        self.outdated.contains(&host)
+            && self.outdated.iter().all(|other| rank(other) >= rank(&host))
+    }
+
+    pub(super) fn upgrade(&mut self, host: Host) {
+        if self.outdated.remove(&host) {
+            self.is_earlier_release = !self.outdated.is_empty();
+        }
+    }
+
+    /// Returns whether a step can come before the last upgrade. Recoveries and renewals need one
+    /// release for all signers, and the reports of the last release have known faults.
+    pub(super) fn fits_upgrade(&self, step: Step) -> bool {
+        use {Decision::StartBackups, Step::*};
+        let has_destroyed = self.living().count() < self.births().len();
+        match step {
+            // Its coordinator reports a destroyed version as missing from a backup that began later.
+            Inbox(StartBackups) | File(StartBackups) | Plan(StartBackups) if has_destroyed => false,
+            Inbox(decision)
+            | File(decision)
+            | Holder(decision)
+            | Unsubmitted(decision)
+            | Withdrawn(decision)
+            | Forbidden(decision)
+            | Overreach(decision)
+            | Alone(decision)
+            | Plan(decision) => !matches!(decision, Decision::RenewNode(_)),
+            Upgrade(_) | With(_) | Veto(_) | Stop(_) | Start(_) | Wait | Month | Fetch
+            | RestartCoordinator | StopCoordinator | StartCoordinator | Late(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Returns whether new orders keep a version's allowed absences. The last release ends them.
+    pub(super) fn keeps_absences(&self) -> bool {
+        let author = self.operators.iter().position(|operator| *operator == self.signers(None)[0]);
+        author.is_none_or(|seat| !self.outdated.contains(&Host::Operator(seat)))
+    }
+}
