@@ -106,7 +106,7 @@ pub(crate) struct Model {
     /// A mandate names the group, even one that waits or has ended.
     has_had_mandate: bool,
     /// Some key has or had an approval rule.
-    has_had_approvals: bool,
+    pub(crate) has_had_approvals: bool,
     /// The signers of the backup order in force.
     pub(crate) backups: Option<[Operator; 2]>,
     /// A recovery has paused the backup order for good, and nobody has replaced or ended it.
@@ -139,7 +139,7 @@ pub(crate) struct Key {
     pub(crate) export: Option<Hours>,
     pub(crate) rotation: Option<Rotation>,
     /// It had a schedule before a recovery, which a renewal may take along.
-    has_former_schedule: bool,
+    pub(crate) has_former_schedule: bool,
     pub(crate) has_refreshes: bool,
     /// The node whose administrator has frozen it, if any.
     pub(crate) frozen_at: Nodes,

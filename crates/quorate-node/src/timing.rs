@@ -168,7 +168,7 @@ pub(crate) const OWN_FREEZE_POLL: Duration = Duration::from_millis(200);
 /// The time between two looks at the postings that wait for their cooling-off.
 pub(crate) const COOLING_TICK: Duration = Duration::from_secs(1);
 
-/// The time between two searches for finished announcements, while there are many.
+/// The time between two searches for replaced rules, and for finished announcements if there are many.
 pub(crate) const SWEEP_ANNOUNCEMENTS: Duration = Duration::from_secs(30);
 
 /// The most counted time of a cooling-off that a restart loses.

@@ -13,8 +13,12 @@ impl Life {
     pub(super) fn confirm_first(&mut self) -> Result {
         let (recovery, mut papers) = self.recovery();
         papers.confirmation = format!("recovery confirm {} --yes", papers.folder);
-        if !matches!(recovery.source, Source::Disks(_)) && self.model.operators != [1, 2, 3] {
-            papers.confirmation += &self.ended_restrictions(&papers.folder);
+        let lacks_signers =
+            !matches!(recovery.source, Source::Disks(_)) && self.model.operators != [1, 2, 3];
+        if lacks_signers || self.model.has_had_approvals {
+            let is_dropped =
+                |entry: &str| is_guard(entry) || lacks_signers && self.has_ended(entry);
+            papers.confirmation += &self.drop_options(&papers.folder, is_dropped);
         }
         if recovery.lacks_proof {
             papers.confirmation += " --accept-doubts";
@@ -33,7 +37,15 @@ impl Life {
     }
 
     pub(super) fn confirm_last(&mut self) -> Result {
-        let ran = self.world.quorate(&self.operator(), &self.recovery().1.confirmation);
+        let confirm =
+            |life: &Self| life.world.quorate(&life.operator(), &life.recovery().1.confirmation);
+        let mut ran = confirm(self);
+        // No key is enabled before the own nodes have the restrictions.
+        if ran.code == UNPROVEN && self.model.lacks_own_nodes() {
+            self.check_nothing_serves()?;
+            self.model.away.iter().try_for_each(|node| self.start(node))?;
+            ran = confirm(self);
+        }
         let report = ran.json();
         // Strict mode cannot tell whether a key that was disabled before an earlier recovery is meant to be.
         let is_meant = |kept: &Value| {
@@ -98,15 +110,14 @@ impl Life {
         Ok(Party::ALL.into_iter().filter(is_shown).collect())
     }
 
-    /// A restore lists an ended restriction again if a signer of its end has left. Operators read the
-    /// list before they confirm. Returns the options with which they drop those.
-    fn ended_restrictions(&self, folder: &str) -> String {
+    /// Operators read the list of restrictions before they confirm. Returns the options that drop some.
+    fn drop_options(&self, folder: &str, is_dropped: impl Fn(&str) -> bool) -> String {
         let shown = self.world.quorate(&self.operator(), &format!("recovery confirm {folder}"));
         let lines = shown.stderr.lines().skip_while(|line| !line.contains("--drop takes")).skip(1);
         let (mut entry, mut options) = (String::new(), String::new());
         for line in lines.take_while(|line| line.starts_with(' ')).map(str::trim) {
             match line.strip_prefix("order ").and_then(|rest| rest.split_once(',')) {
-                Some((id, _)) if self.has_ended(&std::mem::take(&mut entry)) => {
+                Some((id, _)) if is_dropped(&std::mem::take(&mut entry)) => {
                     options += &format!(" --drop {id}")
                 }
                 Some(_) => {}
@@ -116,6 +127,7 @@ impl Life {
         options
     }
 
+    /// A restore lists an ended restriction again if a signer of its end has left.
     fn has_ended(&self, entry: &str) -> bool {
         let key = Name::ALL.into_iter().find(|name| entry.contains(&name.to_string()));
         let scope = if entry.contains("group web") { Scope::Group } else { Scope::Everybody };
@@ -177,4 +189,10 @@ impl Life {
         }
         Ok(())
     }
+}
+
+/// A plan gives a client that waits to join the group its own copy of the group's approval rule. A
+/// recovery ends the wait, and keeps that copy.
+fn is_guard(entry: &str) -> bool {
+    entry.starts_with("require") && entry.contains(" by client ")
 }

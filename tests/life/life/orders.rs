@@ -88,8 +88,10 @@ impl Life {
                 .any(|version| version.committee.threshold + 1 == version.committee.nodes.count()),
             _ => decision.is_about_halt(),
         };
-        let can_spare =
-            !needs_all && self.model.most_missing() == 1 && !self.model.is_earlier_release;
+        let can_spare = !needs_all
+            && self.model.most_missing() == 1
+            && !self.model.lacks_own_nodes()
+            && !self.model.is_earlier_release;
         if can_spare || is_ceremony { &[0] } else { self.done_by_all() }
     }
 

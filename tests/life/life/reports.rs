@@ -272,8 +272,9 @@ impl Life {
         if key.deletion.is_none() && !self.eventually(has_rotated)? {
             self.eventually(|life| {
                 let findings = life.read("cluster status")?["findings"].to_string();
-                let is_shown =
-                    findings.contains(&name.to_string()) || life.model.is_earlier_release;
+                let is_shown = findings.contains(&name.to_string())
+                    || key.has_former_schedule
+                    || life.model.is_earlier_release;
                 ensure!(is_shown, Status, "the schedule of {name} has not run: {findings}");
                 Ok(())
             })?;

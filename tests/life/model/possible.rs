@@ -244,6 +244,12 @@ impl Model {
         self.has_owner && node <= OWN
     }
 
+    /// Returns whether too few own nodes are online to prove a withdrawal, which needs `N − T + 1`.
+    pub(crate) fn lacks_own_nodes(&self) -> bool {
+        let online = self.running().iter().filter(|node| self.is_own(*node)).count();
+        self.has_owner && online + usize::from(OWN) < self.nodes.count()
+    }
+
     /// Neither side has more than three nodes, so the threshold alone decides.
     pub(super) fn owner_allows(&self, committee: Committee) -> bool {
         !self.has_owner || committee.threshold > usize::from(OWN)

@@ -35,6 +35,8 @@ impl Model {
         match step {
             // Its coordinator reports a destroyed version as missing from a backup that began later.
             Inbox(StartBackups) | File(StartBackups) | Plan(StartBackups) if has_destroyed => false,
+            // Its plans fail once a schedule was removed.
+            Plan(Decision::EndRotation(_)) => false,
             Inbox(decision)
             | File(decision)
             | Holder(decision)

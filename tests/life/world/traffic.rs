@@ -12,7 +12,7 @@ use std::{
 };
 
 pub(crate) const TOKEN: &str = "the-token-of-the-lifes-only-caller";
-const PAUSE: Duration = Duration::from_millis(120);
+const PAUSE: Duration = Duration::from_millis(250);
 /// Only a gateway that hangs takes so long.
 const TIMEOUT: Duration = Duration::from_secs(120);
 

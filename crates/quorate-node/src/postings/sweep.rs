@@ -1,16 +1,19 @@
-//! Removes the finished announcements of a large drain.
+//! Removes the finished announcements of a large drain, and replaced rules.
 //!
 //! Each commit of a section removes what has become pointless. For each move, or among thousands of
-//! announcements, that search would make a drain's cost quadratic, so it runs here.
+//! announcements, that search would make a drain's cost quadratic, so it runs here. A rule is replaced
+//! when a later one passes, which needs no commit.
 
 use super::{
     cooling::KEPT,
+    sections,
     take::{MAX_REMOVED, commit, pointless},
 };
 use crate::{core::Core, log::unlogged, timing::SWEEP_ANNOUNCEMENTS};
 use quorate_board::{Section, Sheet};
 use quorate_rpc::Fault;
 use quorate_store::Batch;
+use quorate_types::Hash;
 use std::sync::Weak;
 use tokio_util::sync::CancellationToken;
 
@@ -24,19 +27,28 @@ pub(crate) async fn run(core: Weak<Core>, stop: CancellationToken) {
     while stop.run_until_cancelled(tokio::time::sleep(SWEEP_ANNOUNCEMENTS)).await.is_some() {
         let Some(core) = core.upgrade() else { return };
         if let Ok(Err(fault)) = tokio::task::spawn_blocking(move || sweep(&core)).await {
-            tracing::warn!(%fault, "finished announcements stay on the board");
+            tracing::warn!(%fault, "finished postings stay on the board");
         }
     }
 }
 
-/// Removes what a crowded section no longer needs. Postings can arrive between its commits. Blocks.
+/// Removes what the board no longer needs. Blocks.
 pub(crate) fn sweep(core: &Core) -> Result<(), Fault> {
-    let (local, section) = (&*core.local, Section::Waiting);
-    let sheet = local.sheet(section)?;
-    if !is_crowded(section, &sheet) {
+    let local = &*core.local;
+    // Coordinators would bring a replaced rule to new nodes, where it would wait for ever.
+    let replaced = sections::superseded(core, Section::Cooling, &*local.sheet(Section::Cooling)?);
+    remove(core, Section::Cooling, &replaced)?;
+    let sheet = local.sheet(Section::Waiting)?;
+    if !is_crowded(Section::Waiting, &sheet) {
         return Ok(());
     }
-    for hashes in pointless(core, section, &sheet, local.now().wall).chunks(MAX_REMOVED) {
+    remove(core, Section::Waiting, &pointless(core, Section::Waiting, &sheet, local.now().wall))
+}
+
+/// Postings can arrive between its commits.
+fn remove(core: &Core, section: Section, hashes: &[Hash]) -> Result<(), Fault> {
+    let local = &*core.local;
+    for hashes in hashes.chunks(MAX_REMOVED) {
         let _writer = local.board.writer(section);
         unlogged::settle(&core.log)?;
         let (before, removed) = (local.sheet(section)?, hashes.iter().copied().collect());

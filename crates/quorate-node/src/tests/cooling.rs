@@ -130,6 +130,25 @@ fn put_roster(world: &World, i: usize, chain: &[SignedRoster]) -> Result<u32, Fa
 }
 
 #[test]
+fn replaced_rule_leaves_the_board_without_a_further_posting() {
+    let mut world = World::with_key();
+    let rules = [WAIT, HOUR].map(|wait| rule(&world, &[0], None, wait));
+    let swept = |world: &World| {
+        let core = &world.nodes[0].core;
+        crate::postings::sweep::sweep(core).unwrap();
+        let sheet = core.local.sheet(quorate_board::Section::Cooling).unwrap();
+        (rules.map(|hash| sheet.0.contains_key(&hash)), longest(core))
+    };
+
+    assert_eq!(swept(&world), ([true, true], WAIT));
+    world.clock.pass(WAIT);
+    assert_eq!(longest(&world.nodes[0].core), HOUR);
+    assert_eq!(swept(&world), ([false, true], HOUR));
+    world.restart(0, LIMITS);
+    assert_eq!(swept(&world), ([false, true], HOUR));
+}
+
+#[test]
 fn grant_waits_from_its_announcement() {
     let world = ruled();
     let grant = order(&world, access(1, &[50, 51]), Hash::default());
