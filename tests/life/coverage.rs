@@ -83,7 +83,7 @@ impl Coverage {
                 self.standing.retain(|_, standing| *standing != decision);
             }
             Step::Stop(_) => self.meet("absence"),
-            Step::RestartCoordinator | Step::Start(_) => self.meet("restart"),
+            Step::RestartCoordinator | Step::RestartNodes | Step::Start(_) => self.meet("restart"),
             Step::Wait | Step::Overdue | Step::Month => {
                 for waiting in before.waiting.iter().filter(|waiting| !before.is_staged(waiting)) {
                     self.add(waiting.decision, "waited");

@@ -10,7 +10,9 @@ mod procedures;
 
 use crate::{
     model::{HISTORY, Model},
-    step::{Confirm, Course, Decision, Extra, Kind, Nodes, Scheme, Setting, Step},
+    step::{
+        Confirm, Course, Decision, Extra, Grantee, Kind, Name, Nodes, Party, Scheme, Setting, Step,
+    },
 };
 use candidates::{courses, decisions};
 use rand::{
@@ -33,6 +35,8 @@ pub(crate) struct Generator {
     has_plans: bool,
     /// Renewals and recoveries also come in stages, and a restore can cross rosters.
     has_stages: bool,
+    /// Most steps concern clients and their access, and few a procedure.
+    is_about_access: bool,
     /// These are seldom made again, so that their vetoes grow old.
     vetoed: Vec<Decision>,
     /// Steps that belong to the last one.
@@ -89,7 +93,11 @@ const FAVOURED: u32 = 12;
 impl Generator {
     pub(crate) fn new(seed: u64, steps: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
-        let themes = [(); THEMES].map(|()| if rng.random_bool(0.45) { FAVOURED } else { 1 });
+        let mut themes = [(); THEMES].map(|()| if rng.random_bool(0.45) { FAVOURED } else { 1 });
+        let is_about_access = seed >= FIRST_STAGED && rng.random_bool(0.5);
+        if is_about_access {
+            themes[Theme::Grants as usize] = FAVOURED;
+        }
         // The two kinds of RSA take turns, which keeps this period prime to those of halts and plans.
         let scheme = match Scheme::ALL[(seed % 9) as usize] {
             Scheme::Rsa if seed % 18 >= 9 => Scheme::RsaOaep,
@@ -103,14 +111,17 @@ impl Generator {
             (Extra::Strict, seed % 17 < 8),
         ];
         let extras = extras.into_iter().filter(|(_, has)| *has && seed >= FIRST_STAGED);
+        let clients = [Party::Gateway, Party::Eve, Party::Issuer].map(Decision::AddClient);
+        let clients = clients.into_iter().filter(|_| is_about_access).map(Step::Inbox);
         Self {
             rng,
+            is_about_access,
             themes,
             has_halts: seed % 4 == 3,
             has_plans: seed % 5 >= 2,
             has_stages: seed >= FIRST_STAGED,
             vetoed: Vec::new(),
-            queued: extras.map(|(extra, _)| Step::With(extra)).collect(),
+            queued: extras.map(|(extra, _)| Step::With(extra)).chain(clients).collect(),
             left: steps,
             upgrade_at: steps * 3 / 4,
             scheme,
@@ -131,6 +142,8 @@ impl Generator {
             let upgrades = model.outdated.iter().map(|host| Step::Upgrade(*host));
             return upgrades.filter(|step| model.is_possible(*step)).choose(&mut self.rng);
         }
+        self.queued
+            .pop_front_if(|step| matches!(step, Step::Inbox(_)) && !model.is_possible(*step));
         if self.queued.is_empty() && self.has_stages {
             self.queued = self.work_on_procedure(model).into_iter().collect();
         }
@@ -214,7 +227,19 @@ impl Generator {
     /// A kind that is seldom possible weighs more.
     fn weight(&self, kind: Kind, model: &Model) -> u32 {
         use Kind::*;
+        let has_other_grantee =
+            model.keys.values().flat_map(|key| &key.grants).any(|to| *to > Grantee::Ann);
         let (theme, weight) = match kind {
+            // These three are dull unless they meet what an earlier step has prepared.
+            Create
+                if self.has_stages
+                    && model.mandate.is_some()
+                    && !model.keys.contains_key(&Name::Shop) =>
+            {
+                return 40 * FAVOURED;
+            }
+            Thaw if self.has_stages && model.away.count() > 0 => return 40 * FAVOURED,
+            Revoke if self.has_stages && has_other_grantee => return 6 * FAVOURED,
             Create => {
                 return [60 * FAVOURED, 3 * FAVOURED, FAVOURED][model.living().count().min(2)];
             }
@@ -292,6 +317,7 @@ impl Generator {
             ),
             (u32::from(self.has_stages) * 60 * FAVOURED, model.shelved().map(Step::Late).collect()),
             (u32::from(self.has_stages) * 300 * FAVOURED, vec![Step::Overdue]),
+            (u32::from(self.has_stages) * 40 * FAVOURED, vec![Step::RestartNodes]),
         ]
     }
 }

@@ -136,6 +136,10 @@ impl Life {
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         self.act(step)?;
+        if self.model.has_second_coordinator && self.model.rosters > before.rosters {
+            // The other coordinator gets the roster from the nodes.
+            self.world.pass(6);
+        }
         self.learn_owners_end()?;
         self.follow_scheduled_moves()?;
         if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {
@@ -194,6 +198,10 @@ impl Life {
                 self.world.restart_server(self.coordinator());
                 self.wait_for_nodes()
             }
+            Step::RestartNodes => self.model.running().iter().try_for_each(|node| {
+                self.world.restart_server(&format!("node-{node}"));
+                self.wait_for_nodes()
+            }),
             Step::StopCoordinator => {
                 self.world.stop_server("coordinator");
                 self.model.foresee(step);

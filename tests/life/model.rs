@@ -56,7 +56,7 @@ pub(crate) struct Model {
     /// The indices that were ever in the roster.
     indices: Nodes,
     /// The number of rosters that operators have submitted.
-    rosters: usize,
+    pub(crate) rosters: usize,
     pub(crate) operators: [Operator; 3],
     pub(crate) keys: BTreeMap<Name, Key>,
     /// The number of key versions that were ever created.
@@ -131,7 +131,7 @@ pub(crate) struct Key {
     pub(crate) approvals: BTreeSet<Scope>,
     pub(crate) is_disabled: bool,
     pub(crate) deletion: Option<Hours>,
-    /// Since operators ordered the deletion, all members have been online, and the roster is the same.
+    /// From the order of its deletion to the date, all members are online, and the roster is the same.
     pub(crate) is_deletion_agreed: bool,
     pub(crate) has_alias: bool,
     is_exportable: bool,
@@ -339,8 +339,10 @@ impl Model {
 
     /// Returns whether the missing members could be a quorum, so that the others' refusal is an outage.
     pub(crate) fn may_be_served_elsewhere(&self, name: Name, version: &Version) -> bool {
-        let Committee { threshold, nodes } = version.committee;
-        nodes.minus(self.serving(name, version)).count() >= threshold
+        // A client that may not read the key still knows an earlier committee.
+        version.former.iter().chain([&version.committee]).any(|committee| {
+            committee.nodes.minus(self.serving(name, version)).count() >= committee.threshold
+        })
     }
 
     /// Returns the keys with a version that this node has held, and that has left it or is destroyed.
@@ -392,6 +394,13 @@ impl Model {
 
     pub(crate) fn is_mandate_paused(&self) -> bool {
         self.mandate.as_ref().is_some_and(|m| m.is_stranded || !self.is_quorum(&m.signers))
+    }
+
+    /// Returns whether the holder's key counts against the quota of a mandate in force.
+    pub(crate) fn is_quota_used(&self) -> bool {
+        self.mandate.is_some()
+            && !self.is_mandate_paused()
+            && self.keys.get(&Name::Shop).is_some_and(|key| key.deletion.is_none())
     }
 
     pub(crate) fn key_mut(&mut self, name: Name) -> &mut Key {

@@ -63,6 +63,8 @@ pub(crate) enum Step {
     Stop(Node),
     Start(Node),
     RestartCoordinator,
+    /// Each running node is killed and started in turn, and so has to read its disk.
+    RestartNodes,
     /// The first of two coordinators is killed.
     StopCoordinator,
     StartCoordinator,

@@ -24,6 +24,8 @@ impl Generator {
             0.95
         } else if is_open {
             0.8
+        } else if self.is_about_access {
+            0.04
         } else {
             0.45
         };

@@ -51,6 +51,9 @@ impl Life {
         if recovered.any(|key| !self.data.contains_key(&key.newest().birth)) {
             self.eventually(Self::check_shares)?;
         }
+        if !names.is_empty() {
+            self.eventually(Self::check_conditions)?;
+        }
         self.eventually(|life| life.check_access(&names))
     }
 
@@ -65,6 +68,7 @@ impl Life {
         self.eventually(Self::check_gateway)?;
         self.eventually(Self::check_status)?;
         self.eventually(Self::check_custody)?;
+        self.eventually(Self::check_conditions)?;
         if self.has_had_reader {
             self.eventually(Self::check_reader)?;
         }
@@ -102,7 +106,8 @@ fn affected(step: Step, before: &Model, after: &Model) -> Option<Vec<Name>> {
             return Some(Vec::new());
         }
         Stop(_) | Start(_) | RestartCoordinator | StopCoordinator | StartCoordinator
-        | Renewal(_) | Admin(..) | Stall(_) | Plan(_) | Apply(_) | Together(..) | Upgrade(_) => {
+        | Renewal(_) | Admin(..) | Stall(_) | Plan(_) | Apply(_) | Together(..) | Upgrade(_)
+        | RestartNodes => {
             return Some(Name::ALL.into());
         }
         Unsubmitted(_) | Withdrawn(_) | Fetch | Rewrite | ExportFile | Edit(_) | Omit(_)

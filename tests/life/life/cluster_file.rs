@@ -1,6 +1,9 @@
 //! Writes the model's file as `cluster.toml`. JSON's strings, numbers and lists are TOML's too.
 
-use super::{Life, commands::CUSTODIANS};
+use super::{
+    Life,
+    commands::{CUSTODIANS, has_conditions},
+};
 use crate::{
     failure::Result,
     model::{COOLING_OFF, File, Terms},
@@ -78,8 +81,11 @@ impl Life {
             .set("clients", names(clients))
             .set("groups", names(file.has(Granted(name, Grantee::Group)).then_some("web")));
         if granted().any(|to| to.caller().is_some()) {
+            let has_conditions = has_conditions(scheme, Grantee::Billing);
             toml.table(&format!("[keys.{name}.grants]"))
                 .set("client", json!("gateway"))
+                .state("context", has_conditions.then(|| names(["app"])))
+                .state("per_day", has_conditions.then_some(1_000_000))
                 .set("claims.caller", names(granted().filter_map(Grantee::caller)));
         }
         for scope in [Scope::Everybody, Scope::Group] {

@@ -13,6 +13,7 @@ use crate::{
 };
 use std::{fs, io::Write, os::unix::fs::OpenOptionsExt};
 
+const CONDITIONS: &str = "--context app --per-day 1000000";
 pub(super) const REUSE: &str = "--reuse-lost-name";
 pub(super) const CUSTODIANS: [&str; 3] = ["nz", "br", "za"];
 
@@ -94,7 +95,13 @@ impl Life {
             Grant(name, to) => {
                 let claim =
                     to.caller().map_or(String::new(), |caller| format!("--claim caller={caller}"));
-                format!("key grant {name} {} {claim}", grantee(to))
+                // A change of a grant keeps the conditions that it does not name.
+                let key = self.model.keys.get(&name).filter(|key| has_conditions(key.scheme, to));
+                let is_new = key.is_some_and(|key| {
+                    self.model.is_earlier_release || key.grants.iter().all(|g| g.caller().is_none())
+                });
+                let conditions = if is_new { CONDITIONS } else { "" };
+                format!("key grant {name} {} {claim} {conditions}", grantee(to))
             }
             // Release 0.1.1 has only the long form.
             AddCaller(name, to)
@@ -138,7 +145,7 @@ impl Life {
             ApproveUse(name) => {
                 let data = &self.data[&self.model.keys[&name].newest().birth];
                 fs::write(self.world.path("sealed"), data.bytes.as_deref().unwrap_or_default())?;
-                format!("decrypt sealed --ask-approval {}", self.file("audit"))
+                format!("decrypt sealed --context app=life --ask-approval {}", self.file("audit"))
             }
             RequireHybrid => "cluster hybrid --require".into(),
             EndHybrid => "cluster hybrid --end".into(),
@@ -247,6 +254,11 @@ impl Life {
         }
         Ok(CUSTODIANS.map(|name| format!("{folder}/{name}.card")).join(" "))
     }
+}
+
+/// Returns whether a grant has [`CONDITIONS`], which every use in a life meets.
+pub(super) fn has_conditions(scheme: Scheme, to: Grantee) -> bool {
+    scheme == Scheme::Decrypt && to.caller().is_some()
 }
 
 fn terms(scheme: Scheme, committee: Committee) -> String {

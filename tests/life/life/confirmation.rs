@@ -27,7 +27,8 @@ impl Life {
         }
         // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
         let ran = self.world.quorate(&self.homes(None)[0], &papers.confirmation);
-        let may_be_complete = self.model.keys.values().all(|key| key.is_disabled);
+        let may_be_complete = self.model.keys.values().all(|key| key.is_disabled)
+            || ran.json()["enabled_before"] != 0;
         if !(may_be_complete && ran.code == 0 && ran.json()["complete"] == true) {
             ran.stays_open(&[0, UNPROVEN])?;
         }
@@ -62,7 +63,11 @@ impl Life {
             ran.exits(self.done(Decision::Seal))?;
         }
         // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.
-        if list(&report["untaken_withdrawals"]).next().is_some() && !self.model.doubts.is_empty() {
+        // So do those of a withdrawal that only its proposer's home knows after several recoveries.
+        let has = |field: &str| list(&report[field]).next().is_some();
+        if has("untaken_withdrawals") && !self.model.doubts.is_empty()
+            || has("partly_signed_withdrawals") && self.recoveries.len() > 1
+        {
             for (name, key) in &mut self.model.keys {
                 key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());
             }

@@ -17,6 +17,9 @@ impl Life {
     pub(crate) fn end(&mut self) -> Result {
         // The next steps can wait too, and the status is checked best while nothing should.
         self.check_before(Step::Wait)?;
+        if self.model.is_possible(Step::RestartNodes) {
+            self.step(Step::RestartNodes)?;
+        }
         while let Some(step) = self.next_relief() {
             self.step(step)?;
         }
@@ -26,10 +29,13 @@ impl Life {
         let mut followed = Vec::new();
         while let Some(finding) = self.eventually(|life| life.next_warning(&followed))? {
             ensure!(followed.len() < MAX_ADVICE, Health, "the advice does not end: {finding}");
-            self.follow(&finding).map_err(|failure| {
-                Failure::new(Check::Health, format!("{finding}: {}", failure.text))
-            })?;
-            followed.push(finding);
+            match self.follow(&finding) {
+                Ok(()) => followed.push(finding),
+                Err(failure) if self.end_rule_named_in(&failure.text)? => {}
+                Err(Failure { text, .. }) => {
+                    return Err(Failure::new(Check::Health, format!("{finding}: {text}")));
+                }
+            }
             if !self.model.cooling.is_empty() {
                 self.pass(WAIT)?;
             }
@@ -37,6 +43,21 @@ impl Life {
         self.eventually(Self::check_data)?;
         self.eventually(Self::check_receipts)?;
         self.check_history()
+    }
+
+    /// A rule may forbid a schedule or mandate that is older. If a refusal names it, operators end it.
+    fn end_rule_named_in(&mut self, refusal: &str) -> Result<bool> {
+        let rules = [("the owner's rule demands", EndOwner), ("hybrid", EndHybrid)];
+        let named = rules.into_iter().filter(|(words, _)| refusal.contains(words));
+        let Some(end) = named
+            .map(|(_, end)| end)
+            .find(|end| self.model.after(*end).settings() != self.model.settings())
+        else {
+            return Ok(false);
+        };
+        self.order(&self.command(end)?)?.exits(self.advised_codes())?;
+        self.model.enact(end);
+        Ok(true)
     }
 
     /// Returns a step that ends an absence, a halt, or what keeps `Ann` from her data.

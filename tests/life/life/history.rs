@@ -83,7 +83,8 @@ impl Life {
             check_admitted(&all, &ran.exits(&[0, 6])?.json())?;
             let first = &all["items"][0]["uses"][0]["at"];
             if let Some(later) = uses(&all).find(|used| used["at"] != *first) {
-                self.find(&format!("--from missing --until {}", text(&later["time"])), &[0, 6])?;
+                let codes: &[i32] = if is_lost { &[0, 1, 6] } else { &[0, 6] };
+                self.find(&format!("--from missing --until {}", text(&later["time"])), codes)?;
             }
         }
 

@@ -24,6 +24,17 @@ const FAILED: i32 = 1;
 const USAGE: i32 = 2;
 const MISMATCH: i32 = 5;
 const DRIFT: i32 = 6;
+/// Other values for lines of an exported file.
+const EDITS: [(&str, &str); 8] = [
+    (r#"approvers = ["approver"]"#, r#"approvers = ["approver", "client"]"#),
+    (r#"cooling_off = "12h""#, r#"cooling_off = "13h""#),
+    (r#"context = ["app"]"#, r#"context = ["app=life"]"#),
+    (r#"longest = "1d""#, r#"longest = "2h""#),
+    ("per_day = 1000000", "per_day = 1000"),
+    ("quota = 20", "quota = 21"),
+    (r#"refresh_every = "30d""#, r#"refresh_every = "20d""#),
+    (r#"rotate_every = "366d""#, r#"rotate_every = "100d""#),
+];
 
 impl Life {
     /// Has one operator propose the file's plan, and another approve it.
@@ -33,6 +44,7 @@ impl Life {
         if self.model.refuses_file() {
             return proposed.exits(&[USAGE]).map(drop);
         }
+        ensure!(proposed.code != USAGE, Command, "the file is refused: {proposed:?}");
         while let Some(decision) = self.model.taken_back() {
             self.note_veto(decision);
         }
@@ -329,6 +341,20 @@ impl Life {
             Drift,
             "an exported file has the plan {plan}"
         );
+        if list(&plan["changes"]).next().is_none() && self.model.waiting.is_empty() {
+            self.check_edits(&fs::read_to_string(self.world.path(&path))?)?;
+        }
+        Ok(())
+    }
+
+    /// The model's settings are on or off. Another value of one must be a change too.
+    fn check_edits(&self, exported: &str) -> Result {
+        for (old, new) in EDITS.into_iter().filter(|(old, _)| exported.contains(old)) {
+            fs::write(self.world.path("edited.toml"), exported.replacen(old, new, 1))?;
+            let plan = self.world.quorate(&self.operator(), "plan edited.toml").ok()?.json();
+            let is_seen = list(&plan["changes"]).chain(list(&plan["by_hand"])).next().is_some();
+            ensure!(is_seen, Untrue, "`{new}` in place of `{old}` is no change: {plan}");
+        }
         Ok(())
     }
 

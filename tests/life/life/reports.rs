@@ -1,13 +1,13 @@
 //! The invariants about reports: every decision is in the feed, and the status agrees with the model.
 
-use super::{Life, machines::LOCAL_REASON};
+use super::{Life, commands::has_conditions, machines::LOCAL_REASON};
 use crate::{
     failure::{Result, ensure},
     model::Waiting,
     step::{
         Committee,
         Decision::{self, *},
-        Grantee, Name, Nodes,
+        Grantee, Name, Nodes, Party,
     },
     world::{list, text},
 };
@@ -191,6 +191,22 @@ impl Life {
             Status,
             "backups are {backups}"
         );
+        if model.backs_up_keys() && model.is_whole() && !model.is_earlier_release {
+            let reported = &status["backups"]["reported"];
+            let kept = model
+                .living()
+                .filter(|(name, _, v)| model.keys[name].deletion.or(v.deletion).is_none());
+            ensure!(
+                number(&reported["backed_up"]) >= kept.count(),
+                Status,
+                "the backup has {reported}"
+            );
+        }
+        if model.is_quota_used() {
+            let mandates = self.read("mandate list")?;
+            let is_counted = mandates.to_string().contains(r#""used":1"#);
+            ensure!(is_counted, Status, "no quota counts the holder's key: {mandates}");
+        }
         ensure!(
             !model.is_mandate_paused() || about("mandates").count() > 0,
             Status,
@@ -214,11 +230,29 @@ impl Life {
         Ok(())
     }
 
+    /// A grant keeps its conditions, whatever else about it has changed.
+    pub(super) fn check_conditions(&mut self) -> Result {
+        for (name, key) in self.model.keys.iter().filter(|(_, key)| key.deletion.is_none()) {
+            let is_granted = key.grants.iter().any(|to| has_conditions(key.scheme, *to));
+            if is_granted && !self.model.revoked.contains(&Party::Gateway) {
+                let access = self.read(&format!("key access {name}"))?;
+                let is_kept = list(&access["grants"]).any(|grant| {
+                    grant["context"][0]["name"] == "app" && grant["per_day"] == 1_000_000
+                });
+                ensure!(is_kept, Terms, "a grant of {name} has lost a condition: {access}");
+            }
+        }
+        Ok(())
+    }
+
     /// Only a roster needs an operator once it has waited.
     pub(super) fn check_nothing_is_due(&mut self) -> Result {
         for order in list(&self.read("order waiting")?["orders"]) {
             let stage = text(&order["stage"]);
-            let is_open = stage == "waits" || (stage == "due" && order["needs_operator"] == false);
+            // A new node needs the word of a threshold of peers for a wait that began before it joined.
+            let lacks_peers = self.model.away.count() > 0 && list(&order["nodes"]).count() == 1;
+            let is_open = (stage == "waits" && !lacks_peers)
+                || (stage == "due" && order["needs_operator"] == false);
             ensure!(!is_open, Status, "{} is not carried out: it is at {stage}", order["title"]);
         }
         Ok(())

@@ -354,7 +354,7 @@ impl Key {
             Enable(_) => self.is_disabled = false,
             Alias(_) => self.has_alias = true,
             Delete(_) => self.deletion = Some(in_a_week),
-            CancelDeletion(_) => self.deletion = None,
+            CancelDeletion(_) => (self.deletion, self.is_deletion_agreed) = (None, false),
             DeleteVersion(_) => self.versions[0].deletion = Some(in_a_week),
             Grant(_, grantee) => {
                 self.grants.retain(|other| other.party() != grantee.party());

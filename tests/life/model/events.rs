@@ -52,14 +52,14 @@ impl Model {
             Step::Erase(node) => self.unerased = self.unerased.without(node),
             Step::Holder(decision) => self.decide(decision, true),
             Step::Unsubmitted(decision) => self.leave_unsubmitted(decision),
-            Step::Withdrawn(_) | Step::RestartCoordinator => {}
+            Step::Withdrawn(_) | Step::RestartCoordinator | Step::RestartNodes => {}
             Step::Veto(decision) => {
                 self.waiting.retain(|waiting| waiting.decision != decision);
                 self.renewal.take_if(|renewal| renewal.roster() == decision);
             }
             Step::Stop(node) => {
                 self.away = self.away.with(node);
-                self.keys.values_mut().for_each(|key| key.is_deletion_agreed = false);
+                self.disturb_deletions();
             }
             Step::Start(node) => {
                 if self.start(node) {

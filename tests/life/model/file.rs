@@ -196,9 +196,7 @@ impl Model {
     pub(crate) fn has_stopped_schedule(&self) -> bool {
         let mut scheduled = self.keys.iter().filter(|(name, _)| self.file().has(Schedule(**name)));
         scheduled.any(|(_, key)| {
-            let must_be_hybrid = self.requires_hybrid
-                && matches!(key.scheme, Scheme::Decrypt | Scheme::Wrap | Scheme::RsaOaep);
-            key.rotation.iter().any(|own| must_be_hybrid || !self.owner_allows(own.committee))
+            key.rotation.iter().any(|own| !self.rules_allow(key.scheme, own.committee))
         })
     }
 

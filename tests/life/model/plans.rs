@@ -71,7 +71,9 @@ impl Model {
 
     /// Returns a waiting decision whose opposite the file states. `apply` stops it.
     pub(crate) fn taken_back(&self) -> Option<Decision> {
-        let uncontested = self.waiting.iter().filter(|waiting| !waiting.is_contested);
+        // A veto would not undo the part of a removal that has acted, so `apply` awaits its end.
+        let uncontested =
+            self.waiting.iter().filter(|w| !w.is_contested && !matches!(w.decision, Leave(_)));
         uncontested
             .map(|waiting| waiting.decision)
             .find(|decision| {
@@ -210,7 +212,7 @@ impl Model {
         !self.cooling.is_empty()
             && match decision {
                 Create(name, ..) => self.unborn.contains(&name),
-                RequireApproval(name, _) => !self.keys.contains_key(&name),
+                RequireApproval(name, _) | Disable(name) => !self.keys.contains_key(&name),
                 GiveMandate(_) => self.mandate.is_some(),
                 RenewBackups => self.is_backup_mistyped,
                 _ => false,

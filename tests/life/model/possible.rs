@@ -78,7 +78,7 @@ impl Model {
                 !later.start(node) || later.stuck().is_none()
             }
             Step::Start(_) => false,
-            Step::RestartCoordinator | Step::Doctor => true,
+            Step::RestartCoordinator | Step::RestartNodes | Step::Doctor => true,
             Step::Together(one, other) => self.commute(one, other),
             Step::Disturbed(decision, trouble) => self.can_disturb(decision, trouble),
             Step::StopCoordinator => self.has_second_coordinator && !self.is_coordinator_away,
@@ -413,17 +413,20 @@ impl Model {
         }
     }
 
-    pub(super) fn can_create(&self, scheme: Scheme, committee: Committee) -> bool {
-        let is_forbidden = self.requires_hybrid
+    pub(super) fn rules_allow(&self, scheme: Scheme, committee: Committee) -> bool {
+        let must_be_hybrid = self.requires_hybrid
             && matches!(scheme, Scheme::Decrypt | Scheme::Wrap | Scheme::RsaOaep);
+        !must_be_hybrid && self.owner_allows(committee)
+    }
+
+    pub(super) fn can_create(&self, scheme: Scheme, committee: Committee) -> bool {
         // A hybrid key needs more nodes than its threshold to wrap, and to be backed up.
         let fits = !scheme.is_hybrid() || (committee.threshold, committee.nodes.count()) == (3, 5);
         self.are_running(committee)
             && !self.are_backups_paused()
-            && !is_forbidden
             && !self.halts(committee.nodes)
             && fits
-            && self.owner_allows(committee)
+            && self.rules_allow(scheme, committee)
     }
 
     fn can_drain(&self, from: Node, to: Node) -> bool {

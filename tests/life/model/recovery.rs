@@ -284,7 +284,7 @@ impl Model {
             key.is_disabled |= key.deletion.take().is_some();
             key.has_former_schedule |= key.rotation.is_some();
             (key.export, key.rotation, key.has_refreshes, key.frozen_at) = Default::default();
-            (key.is_overruled, key.may_skip_numbers) = (true, true);
+            (key.is_overruled, key.may_skip_numbers, key.is_deletion_agreed) = (true, true, false);
             if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {
                 *date = self.now + WEEK;
             }

@@ -54,7 +54,9 @@ impl Model {
         let next = self.renewal.map(|renewal| renewal.next);
         let is_free = matches!(next, None | Some(Stage::Propose));
         let is_known = self.obstacle(stage).is_some()
-            || self.guarded(stage).is_none_or(|node| self.can_lose(node))
+            || self
+                .guarded(stage)
+                .is_none_or(|node| self.can_lose(node) && !self.may_doubt_deletion())
                 && (stage != Stage::Resume || self.spare_risk(stage) == Risk::Absent);
         let is_turn = match stage {
             Stage::Prepare(node) => is_free && self.running().minus(self.unerased).has(node),

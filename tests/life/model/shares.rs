@@ -79,9 +79,8 @@ impl Model {
     pub(super) fn change_roster(&mut self, decision: Decision) {
         self.rosters += 1;
         self.renewal.take_if(|renewal| renewal.next != Stage::Propose);
-        for key in self.keys.values_mut() {
-            (key.export, key.is_deletion_agreed) = (None, false);
-        }
+        self.keys.values_mut().for_each(|key| key.export = None);
+        self.disturb_deletions();
         if !matches!(decision, AddNode(_) | Seal) {
             for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
                 let was_member = |node: &Node| version.former.iter().any(|c| c.nodes.has(*node));
@@ -150,16 +149,22 @@ impl Model {
         !self.unborn.is_empty() && self.away.count() >= if self.is_earlier_release { 1 } else { 2 }
     }
 
-    /// Returns whether too few members may vouch for a due deletion, since an offline one could hold its
-    /// cancellation. A roster's signers then have to accept the key's loss.
+    /// Returns whether an offline member could hold the cancellation of a deletion that is overdue. A
+    /// renewal then has to wait for it, and the signers of another roster have to accept the key's loss.
     pub(crate) fn may_doubt_deletion(&self) -> bool {
-        let mut versions =
-            self.keys.values().flat_map(|key| key.versions.iter().map(move |v| (key, v)));
-        versions.any(|(key, Version { committee, deletion, .. })| {
-            self.is_past(key.deletion.or(*deletion))
-                && committee.nodes.and(self.away).count() > 0
-                && committee.nodes.minus(self.away).count() <= committee.threshold
+        self.keys.values().filter(|key| !key.is_deletion_agreed).any(|key| {
+            key.versions.iter().any(|version| {
+                self.is_past(key.deletion.or(version.deletion))
+                    && version.committee.nodes.and(self.away).count() > 0
+            })
         })
+    }
+
+    /// An outage or a roster may keep a deletion that is not due yet from its members' agreement.
+    pub(super) fn disturb_deletions(&mut self) {
+        for key in self.keys.values_mut() {
+            key.is_deletion_agreed &= key.deletion.is_some_and(|date| date <= self.now);
+        }
     }
 
     pub(crate) fn has_stalled_key(&self) -> bool {

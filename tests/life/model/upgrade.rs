@@ -47,7 +47,9 @@ impl Model {
             | Alone(decision)
             | Plan(decision) => !matches!(decision, Decision::RenewNode(_)),
             Upgrade(_) | With(_) | Veto(_) | Stop(_) | Start(_) | Wait | Month | Fetch
-            | RestartCoordinator | StopCoordinator | StartCoordinator | Late(_) => true,
+            | RestartCoordinator | RestartNodes | StopCoordinator | StartCoordinator | Late(_) => {
+                true
+            }
             _ => false,
         }
     }

@@ -85,7 +85,9 @@ pub(crate) fn home(user: User) -> String {
 impl Data {
     /// Uses the key, and returns whether the result is right. The first use stores the data.
     pub(crate) async fn open(&mut self, client: &Client, scheme: Scheme) -> Result<bool, Error> {
-        let (key, context) = (&self.key, &EncryptionContext::default());
+        let has_context = matches!(scheme, Scheme::Decrypt | Scheme::Hybrid);
+        let context = EncryptionContext::from_pairs(has_context.then_some(("app", "life")));
+        let (key, context) = (&self.key, &context.expect("a valid context"));
         Ok(match scheme {
             Scheme::Decrypt | Scheme::Wrap | Scheme::Hybrid | Scheme::HybridWrap => {
                 let sealed = match &self.bytes {
