@@ -364,6 +364,78 @@ fn returning_coordinator_gets_the_roster_of_a_recovery() {
     passes("missed-recovery");
 }
 
+#[test]
+#[ignore = "long"]
+fn replaced_rule_reaches_no_new_node() {
+    passes("replaced-rule");
+}
+
+#[test]
+#[ignore = "ci"]
+fn late_orders_act_only_if_they_are_current() {
+    passes("late");
+}
+
+#[test]
+#[ignore = "long"]
+fn overtaken_orders_are_findings() {
+    passes("overtaken");
+}
+
+#[test]
+#[ignore = "long"]
+fn cluster_of_the_last_release_is_upgraded_and_restored() {
+    passes("upgrade");
+}
+
+#[test]
+#[ignore = "long"]
+fn strict_mode_admits_what_it_cannot_know() {
+    passes("strict-recoveries");
+}
+
+#[test]
+#[ignore = "long"]
+fn owners_rule_awaits_the_own_nodes() {
+    passes("own-nodes-offline");
+}
+
+#[test]
+#[ignore = "long"]
+fn home_believes_the_owners_end_from_two_own_nodes() {
+    passes("owner-end-unheard");
+}
+
+#[test]
+#[ignore = "long"]
+fn overdue_deletion_needs_consent_to_a_replacement() {
+    passes("overdue-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_a_sealed_grant() {
+    passes("sealed-gain");
+}
+
+#[test]
+#[ignore = "long"]
+fn operators_drop_a_joiners_rule_in_a_recovery() {
+    passes("guard-recovered");
+}
+
+#[test]
+#[ignore = "long"]
+fn outages_leave_reports_incomplete() {
+    passes("offline-dealer");
+}
+
+#[test]
+#[ignore = "long"]
+fn grant_of_a_new_disabled_key_waits() {
+    passes("new-disabled-key");
+}
+
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
 #[ignore = "ci"]

@@ -77,9 +77,9 @@ impl Model {
         uncontested
             .map(|waiting| waiting.decision)
             .find(|decision| {
-                decision
-                    .setting()
-                    .is_some_and(|(setting, is_on)| self.file().wants(setting) == Some(!is_on))
+                decision.setting().is_some_and(|(setting, is_on)| {
+                    self.file().wants(setting) == Some(!is_on) && !self.is_moot(setting)
+                })
             })
             .filter(|_| !self.refuses_file() && !self.is_earlier_release)
     }
