@@ -147,9 +147,11 @@ impl Snapshot {
     }
 
     /// Returns the cluster once all that cools off, and what is signed to follow it, is in effect.
+    /// A waiting roster is left out, since a file is read against today's.
     #[must_use]
     pub fn expected(&self) -> Self {
         let mut expected = self.clone();
+        expected.overtake(|decision| matches!(decision.value, Content::Roster(_)));
         expected.pass_waits();
         let queued = self.proposals.iter().flatten().flat_map(|plan| self.queued(plan));
         for decision in queued.flat_map(|step| &step.decisions) {
