@@ -58,13 +58,13 @@ impl Client {
             orders.extend(exports);
         }
         let (access, state, canaries) = tokio::join!(
-            self.access(name.as_str()),
+            self.0.ordered_access(name, Deadline::after(self.0.timeout)),
             self.0.key_state(name),
             self.0.exchange_canaries(challenge, None),
         );
-        // Both calls have pinned the orders that they verified.
-        access.and(state)?;
-        orders.extend(self.0.pinned_access(name)?);
+        orders.extend(access?.map(|(order, _)| order));
+        // That call has pinned the order that it verified.
+        state?;
         orders.extend(self.0.pinned_state(name)?);
         let custody = KeyCustody::new(Cluster::clone(&self.cluster()), versions, orders, canaries?);
         let mut custody = custody.ok_or_else(|| Error::internal("the key has no version"))?;

@@ -171,6 +171,20 @@ impl Inner {
         name: &'a KeyName,
         deadline: Deadline,
     ) -> BoxFuture<'a, Result<KeyAccess, Error>> {
+        Box::pin(async move {
+            match self.ordered_access(name, deadline).await? {
+                Some((_, access)) => Ok(access),
+                None => self.known_access(&self.fetch_key(name, None, false).await?),
+            }
+        })
+    }
+
+    /// Fetches the order about a key's grants. After a recovery, the pin may be another one.
+    pub(crate) fn ordered_access<'a>(
+        &'a self,
+        name: &'a KeyName,
+        deadline: Deadline,
+    ) -> BoxFuture<'a, Result<Option<(VerifiedOrder, KeyAccess)>, Error>> {
         let fetch = move |route: Route| async move {
             route.transport().access(name.clone(), deadline).await
         };
@@ -178,12 +192,7 @@ impl Inner {
             let shown = or_none(route.transport(), shown)?;
             self.verify_access(route.transport(), name, &shown).await
         };
-        Box::pin(async move {
-            match self.look_up(fetch, verify).await? {
-                Some(access) => Ok(access),
-                None => self.known_access(&self.fetch_key(name, None, false).await?),
-            }
-        })
+        Box::pin(self.look_up(fetch, verify))
     }
 
     /// Verifies and pins a key's grants. `None` if operators never changed them, so that those of the
@@ -193,7 +202,7 @@ impl Inner {
         transport: &dyn Transport,
         name: &KeyName,
         shown: &[Vec<u8>],
-    ) -> Result<Option<KeyAccess>, Error> {
+    ) -> Result<Option<(VerifiedOrder, KeyAccess)>, Error> {
         let party = transport.party();
         // A pin gives way to a lower revision only if the seal proves it void.
         if let Some(pinned) = self.pinned_access(name)? {
@@ -217,7 +226,8 @@ impl Inner {
             Error::coordinator(&party, format!("sent another order as the grants of key {name}"))
         })?;
         let groups = newest.values().filter_map(|(_, order)| order.group().cloned()).collect();
-        Ok(Some(KeyAccess { access, order: Some(order.hash()), groups }))
+        let access = KeyAccess { access, order: Some(order.hash()), groups };
+        Ok(Some((order, access)))
     }
 
     /// Pins the received order about a key's grants. Fails if a higher revision is pinned.

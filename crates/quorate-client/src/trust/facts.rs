@@ -123,7 +123,10 @@ impl Inner {
     ) -> Result<Verified, Error> {
         let (states, grants) = or_none(transport, shown)?;
         let access = async {
-            if wants_access { self.verify_access(transport, name, &grants).await } else { Ok(None) }
+            if !wants_access {
+                return Ok(None);
+            }
+            Ok(self.verify_access(transport, name, &grants).await?.map(|(_, access)| access))
         };
         // The orders of a holder need the nodes' confirmations, which are independent too.
         let (states, access) = join(self.verify_states(transport, name, states), access).await;
