@@ -140,6 +140,14 @@ impl Life {
             // The other coordinator gets the roster from the nodes.
             self.world.pass(6);
         }
+        if before.mandate.is_some()
+            && self.model.mandate.is_none()
+            && let Some(joining) = self.model.release_joiner()
+        {
+            // A coordinator submits it with its next look at the board.
+            self.world.pass(31);
+            self.waiting.retain(|(decision, _)| *decision != joining);
+        }
         self.learn_owners_end()?;
         self.follow_scheduled_moves()?;
         if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {

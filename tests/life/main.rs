@@ -436,6 +436,30 @@ fn grant_of_a_new_disabled_key_waits() {
     passes("new-disabled-key");
 }
 
+#[test]
+#[ignore = "ci"]
+fn plan_sees_a_key_whose_chain_a_recovery_began_anew() {
+    passes("unchained");
+}
+
+#[test]
+#[ignore = "long"]
+fn recovery_ends_although_a_version_is_destroyed() {
+    passes("unchained-schedule");
+}
+
+#[test]
+#[ignore = "long"]
+fn custody_has_the_grants_that_a_restore_brings_back() {
+    passes("lost-pin");
+}
+
+#[test]
+#[ignore = "long"]
+fn end_of_a_mandate_ends_a_joiners_wait() {
+    passes("released-joiner");
+}
+
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
 #[ignore = "ci"]

@@ -103,8 +103,10 @@ pub(crate) struct Model {
     /// An operator's programs know neither `authoritative` nor `disabled`, and report changes only as text.
     pub(crate) is_earlier_release: bool,
     pub(crate) mandate: Option<Mandate>,
-    /// A mandate names the group, even one that waits or has ended.
+    /// Operators have given a mandate, even one that waits or has ended.
     has_had_mandate: bool,
+    /// A mandate that names the group is on the board: one in force, or one that waits or was vetoed.
+    is_group_mandated: bool,
     /// Some key has or had an approval rule.
     pub(crate) has_had_approvals: bool,
     /// The signers of the backup order in force.

@@ -5,6 +5,7 @@
 mod arrivals;
 mod authority;
 mod backups;
+mod births;
 mod branches;
 mod clients;
 mod coordinators;

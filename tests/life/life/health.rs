@@ -156,7 +156,8 @@ impl Life {
                 format!("{} --yes", advised.replace("DURATION", "30d"))
             }
             ["key", "schedule-rotation", ..] => {
-                format!("{} --yes", advised.replace("DURATION", "30d"))
+                let key = text(&finding["fields"]["keys"][0]);
+                format!("{} --yes", advised.replace("DURATION", "30d").replace("KEY", key))
             }
             ["order", "approve", id] if finding["about"] == "freezes" => {
                 format!("freeze lift {id}")

@@ -351,8 +351,12 @@ impl Life {
     fn check_edits(&self, exported: &str) -> Result {
         for (old, new) in EDITS.into_iter().filter(|(old, _)| exported.contains(old)) {
             fs::write(self.world.path("edited.toml"), exported.replacen(old, new, 1))?;
-            let plan = self.world.quorate(&self.operator(), "plan edited.toml").ok()?.json();
-            let is_seen = list(&plan["changes"]).chain(list(&plan["by_hand"])).next().is_some();
+            // A rule may forbid what has to be ordered again, such as a mandate.
+            let ran =
+                self.world.quorate(&self.operator(), "plan edited.toml").exits(&[0, USAGE])?;
+            let (plan, is_refused) = (ran.json(), ran.code == USAGE && ran.stderr.contains("rule"));
+            let is_seen =
+                is_refused || list(&plan["changes"]).chain(list(&plan["by_hand"])).next().is_some();
             ensure!(is_seen, Untrue, "`{new}` in place of `{old}` is no change: {plan}");
         }
         Ok(())

@@ -216,6 +216,7 @@ impl Life {
     }
 
     /// `who-owns` shows the committee and the group's grant of one key, which changes from step to step.
+    /// `client list` shows its grant for `Ann`.
     pub(super) fn check_custody(&mut self) -> Result {
         let mut keys = self.model.keys.iter().filter(|(_, key)| key.deletion.is_none()).cycle();
         let Some((name, key)) = keys.nth(self.steps.len()) else { return Ok(()) };
@@ -226,6 +227,15 @@ impl Life {
                 == (key.newest().committee, key.grants.contains(&Grantee::Group)),
             Status,
             "the owners of {name} are {report}"
+        );
+        let clients = self.read("client list")?;
+        let ann = list(&clients).find(|client| client["name"] == "client");
+        let is_listed =
+            ann.is_some_and(|ann| ann["grants"].to_string().contains(&name.to_string()));
+        ensure!(
+            is_listed || !key.grants.contains(&Grantee::Ann),
+            Status,
+            "the grant of {name} is not among {clients}"
         );
         Ok(())
     }
@@ -264,6 +274,9 @@ impl Life {
             let (Grant(name, to) | AddCaller(name, to)) = waiting.decision else {
                 unreachable!("only grants are contested")
             };
+            if to.party().is_some_and(|party| self.model.revoked.contains(&party)) {
+                continue;
+            }
             let id = self.id_of(waiting.decision);
             self.eventually(|life| {
                 if life.granted(name)?.contains(&to) {
@@ -272,7 +285,7 @@ impl Life {
                 }
                 let findings = life.read("cluster status")?["findings"].to_string();
                 ensure!(
-                    findings.contains(&id),
+                    findings.contains(&id[..8]),
                     Status,
                     "{:?} is dropped without a finding",
                     waiting.decision

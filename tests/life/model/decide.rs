@@ -13,6 +13,7 @@ impl Model {
     /// Takes a decision that has all its signatures, and has reached the nodes.
     pub(crate) fn decide(&mut self, decision: Decision, is_holders: bool) {
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
+        self.is_group_mandated |= matches!(decision, GiveMandate(_));
         if let RenewNode(node) = decision {
             self.copied = self.copied.without(node);
         }
@@ -121,7 +122,7 @@ impl Model {
         let leavers = &(&self.bound - &self.after(decision).members) - &self.revoked;
         let mut cooling = self.keys.iter().filter(|(name, _)| cools(**name));
         (joins && self.cooling.contains(&None))
-            || (joins && self.has_had_mandate && !self.cooling.is_empty())
+            || (joins && self.is_group_mandated && !self.cooling.is_empty())
             || cooling.any(|(name, key)| {
                 let is_ruled = key.approvals.contains(&Scope::Group);
                 (joins && has(*name, Grantee::Group))
@@ -290,7 +291,7 @@ impl Model {
                 self.mandate = Some(Mandate { signers: signers.into(), committee, is_stranded })
             }
             RenewMandate => self.mandate.iter_mut().for_each(|m| m.signers.extend(signers)),
-            EndMandate => self.mandate = None,
+            EndMandate => (self.mandate, self.is_group_mandated) = (None, false),
             StartBackups | RenewBackups => self.backups = Some(signers),
             StopBackups => (self.backups, self.is_backup_mistyped) = (None, false),
             RenewNode(node) => {

@@ -1,7 +1,7 @@
 //! Orders that come late: files that were put aside, and orders that others overtake or that fall due
 //! during an outage.
 
-use super::{Hours, Model, Subject, WAIT, WEEK};
+use super::{Hours, Model, Subject, Version, WAIT, WEEK, Waiting};
 use crate::step::{
     Decision::{self, *},
     Name, Step,
@@ -94,6 +94,14 @@ impl Model {
         !rivals.is_empty() && rivals.iter().all(ends) && !self.must_wait(decision)
     }
 
+    /// Puts into effect a joining that waited only because a mandate named the group, and returns it.
+    pub(crate) fn release_joiner(&mut self) -> Option<Decision> {
+        let is_free = |w: &Waiting| matches!(w.decision, Join(_)) && !self.must_wait(w.decision);
+        let due = self.waiting.remove(self.waiting.iter().position(is_free)?);
+        self.apply(due);
+        Some(due.decision)
+    }
+
     /// Returns whether only offline nodes keep the one waiting order from being carried out.
     pub(super) fn can_become_overdue(&self) -> bool {
         let mut online = self.clone();
@@ -123,7 +131,7 @@ impl Model {
     pub(crate) fn doubt_absent_holders(&mut self, before: &Self) {
         for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
             let is_same =
-                |old: &super::Version| (old.birth, old.moves()) == (version.birth, version.moves());
+                |old: &Version| (old.birth, old.moves()) == (version.birth, version.moves());
             if version.absences > 0 && !before.living().any(|(.., old)| is_same(old)) {
                 version.holders = version.holders.minus(before.away);
             }

@@ -214,6 +214,8 @@ impl Model {
                 Create(name, ..) => self.unborn.contains(&name),
                 RequireApproval(name, _) | Disable(name) => !self.keys.contains_key(&name),
                 GiveMandate(_) => self.mandate.is_some(),
+                // The plan also takes it out of the group.
+                Revoke(party) => self.has_had_approvals && self.members.contains(&party),
                 RenewBackups => self.is_backup_mistyped,
                 _ => false,
             }

@@ -273,7 +273,7 @@ impl Model {
     fn recover(&mut self) {
         self.has_spent_backup |= self.backups.is_some();
         (self.mandate, self.backups, self.copy, self.renewal) = (None, None, None, None);
-        (self.has_reader, self.has_had_mandate) = (false, false);
+        (self.has_reader, self.has_had_mandate, self.is_group_mandated) = Default::default();
         (self.waiting, self.canaries) = Default::default();
         (self.away, self.suspects, self.unerased) = Default::default();
         self.freezes.retain(|_, lone| lone.is_none_or(|f| self.operators.contains(&f.author)));

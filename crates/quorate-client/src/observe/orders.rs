@@ -12,7 +12,7 @@ use quorate_control::{
     snapshot::{Known, Part},
 };
 use quorate_types::{
-    Grantee, GroupName, Hash, KeyVersion, Revised, VerifiedOrder,
+    Grantee, GroupName, Hash, KeyName, KeyVersion, Revised, VerifiedOrder,
     authority::{Link, proof::stated_effect},
     fork::fallen,
     history::Topic,
@@ -53,7 +53,7 @@ impl Observer<'_> {
         let operator = self.operator;
         let (inventory, orders) =
             tokio::join!(Box::pin(operator.holdings()), operator.history(&[Topic::Live]));
-        let (inventory, mut orders) = (inventory?, orders?);
+        let (mut inventory, mut orders) = (inventory?, orders?);
         // Orders may have arrived between the two readings, or be held by few nodes.
         for topic in [Topic::Live, Topic::All] {
             if unlisted(&inventory, &orders).len() > MAX_UNLISTED {
@@ -72,7 +72,32 @@ impl Observer<'_> {
         }
         // The end of a fork that no node holds must not make an order fall.
         orders.retain(|o| o.resolves().is_none() || inventory.orders.contains_key(&o.hash()));
+        Box::pin(self.add_births(&mut orders, &mut inventory)).await?;
         Ok((orders, inventory))
+    }
+
+    /// Adds the orders that created recovered versions. Such a record proves itself to every node.
+    async fn add_births(
+        &self,
+        orders: &mut Vec<VerifiedOrder>,
+        inventory: &mut Inventory,
+    ) -> Result<(), Error> {
+        let holders = |(name, version): &(KeyName, KeyVersion)| {
+            inventory.versions.get(name).and_then(|held| held.get(version)).map_or(0, BTreeSet::len)
+        };
+        let mut births = Vec::new();
+        for (version, birth) in self.operator.unlisted_births(orders, |v| holders(v) > 0).await {
+            match birth {
+                // One node may lie about a version that is destroyed.
+                Err(Error::UnknownKey { .. }) if holders(&version) == 1 => {}
+                birth => births.push(birth?),
+            }
+        }
+        if !births.is_empty() {
+            inventory.orders.extend(births.iter().map(|b| (b.hash(), inventory.answered.clone())));
+            add(orders, births);
+        }
+        Ok(())
     }
 
     pub(super) async fn values(&self, subjects: BTreeSet<Revised>) -> Values {

@@ -44,7 +44,9 @@ impl AccessOrders {
     /// The same as for [`Operator::orders`].
     pub async fn all(operator: &Operator) -> Result<Self, Error> {
         let topics = [Topic::Clients, Topic::Grants, Topic::Forks, Topic::Groups];
-        operator.history(&topics).await.map(Self)
+        let mut orders = Box::pin(operator.recovered_births()).await?;
+        orders.extend(operator.history(&topics).await?);
+        Ok(Self(orders))
     }
 
     /// Reads the orders about clients, and those about grants only if one names another client.

@@ -146,6 +146,12 @@ impl Dealings {
         }
         let mut result = Recovered { warnings, ..Recovered::default() };
         result.add_versions(recovery, &holdings, report.endings);
+        // Operators may have deleted a version since the first run, and nothing then awaits it.
+        while let Some(failed) = result.failed.first_entry()
+            && Box::pin(is_destroyed(operator, failed.key())).await
+        {
+            failed.remove();
+        }
         for suspect in report.suspects {
             let name = dealer_name(recovery.plan().survey(), &suspect.dealer);
             result.suspects.entry(name).or_default().extend(suspect.rejected_by);
@@ -155,6 +161,13 @@ impl Dealings {
         }
         Ok(result)
     }
+}
+
+/// Returns whether operators have ordered a version's deletion, and a node has signed its destruction.
+async fn is_destroyed(operator: &Operator, (key, version): &VersionId) -> bool {
+    let (client, name) = (operator.client(), key.as_str());
+    client.key_state(name).await.is_ok_and(|state| state.is_destroyed())
+        || client.destroyed_versions(name).await.is_ok_and(|gone| gone.contains(version))
 }
 
 impl Dealt {

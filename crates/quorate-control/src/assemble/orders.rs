@@ -8,7 +8,8 @@ use crate::{
     decision::Stamp,
     snapshot::{Doubt, Key, Known, Snapshot, Unknown, Version},
 };
-use quorate_types::{Action, Hash, KeyName, KeyVersion, Revised, Terms};
+use quorate_recovery::is_move;
+use quorate_types::{Action, Hash, KeyName, KeyVersion, Order, Revised, Terms};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -152,15 +153,21 @@ fn keys(snapshot: &mut Snapshot, orders: &[Applied<'_>], inventory: &Inventory, 
 }
 
 /// Replays the chains of one key.
-fn key(
-    mut orders: Vec<&Applied<'_>>,
+fn key<'a>(
+    mut orders: Vec<&Applied<'a>>,
     existing: &BTreeSet<KeyVersion>,
     silent: &Nodes,
 ) -> Option<Key> {
     orders.retain(|order| order.listed.link.order.chain().is_some());
     orders.sort_by_key(|order| Reverse(order.holders.len()));
     let mut successors = BTreeMap::new();
-    let fork = orders.iter().map(|order| &order.listed.link).find_map(|link| {
+    // A recovery may begin the chains anew. Earlier orders then come from the versions' records, and
+    // only state their terms.
+    let links = || orders.iter().map(|order| &order.listed.link);
+    let anew = links().find(|l| is_move(&l.order) && l.order.predecessor == Hash::default());
+    let since = anew.map_or(0, |link| link.order.roster_version);
+    let is_chained = |order: &Order| order.roster_version >= since;
+    let fork = links().filter(|link| is_chained(&link.order)).find_map(|link| {
         Some([
             successors.insert((link.order.chain(), link.order.predecessor), link.hash)?,
             link.hash,
@@ -172,8 +179,13 @@ fn key(
         let number = Terms::stated(action).map(|terms| terms.first_number);
         (matches!(action, Action::Reshare(_)), number, order.holders.len(), issued_at)
     });
-    let first = orders.iter().find(|order| order.action().create_key().is_some())?.listed;
-    let mut key = Key::from_order(&first.link.order, Stamp::from(&first.link))?;
+    let created = orders.iter().find_map(|o| Some((o.listed, o.action().create_key()?.clone())));
+    let scheduled = |order: &&Applied<'a>| {
+        let terms = existing.iter().find_map(|number| order.action().create_key_of(*number))?;
+        Some((order.listed, terms.into_owned()))
+    };
+    let (first, terms) = created.or_else(|| orders.iter().find_map(scheduled))?;
+    let mut key = Key::new(terms, &first.link.order, Stamp::from(&first.link));
     (key.is_mandated, key.fork) = (first.is_mandated, fork);
     orders.retain(|order| is_credible(&order.holders, silent));
     let followed = BTreeSet::from_iter(orders.iter().map(|o| o.listed.link.order.predecessor));
@@ -183,7 +195,8 @@ fn key(
         let (order, stamp) = (&applied.listed.link.order, Stamp::from(&applied.listed.link));
         // The end of a schedule has no epoch numbers, so only its chain shows that it is the latest.
         // The direct successor of an earlier schedule may be superseded, and not listed.
-        let is_earlier = followed.contains(&stamp.order)
+        let is_earlier = !is_chained(order)
+            || followed.contains(&stamp.order)
             || Terms::stated(&order.action).is_some_and(|terms| Some(terms.first_number) < latest);
         if !matches!(order.action, Action::RotateKey(_)) || !is_earlier {
             key.apply(order, stamp);

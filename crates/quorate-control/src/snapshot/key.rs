@@ -66,15 +66,13 @@ impl Key {
 
     /// Creates a key from its first order; `None` if that creates no version.
     pub(crate) fn from_order(order: &Order, stamp: Stamp) -> Option<Self> {
-        let terms = order.action.create_key()?;
-        let versions = [(terms.version, Version::new(terms.clone(), order, stamp))].into();
-        Some(Self {
-            versions,
-            rotation: None,
-            is_mandated: false,
-            fork: None,
-            recovery_refreshes: None,
-        })
+        Some(Self::new(order.action.create_key()?.clone(), order, stamp))
+    }
+
+    /// Creates a key with one version.
+    pub(crate) fn new(terms: CreateKey, order: &Order, stamp: Stamp) -> Self {
+        let versions = [(terms.version, Version::new(terms, order, stamp))].into();
+        Self { versions, rotation: None, is_mandated: false, fork: None, recovery_refreshes: None }
     }
 
     /// Applies an order of one of the key's chains, as if its ceremony succeeds.
