@@ -128,9 +128,14 @@ impl Generator {
         }
     }
 
-    /// Lets the life begin with this release, whatever its seed.
+    /// Lets the life begin with this release, whatever its seed. Returns whether that changes it.
     pub(crate) fn skip_upgrade(&mut self) -> bool {
-        self.queued.pop_front_if(|step| *step == Step::With(Extra::EarlierRelease)).is_some()
+        self.skip_if(|step| step == Step::With(Extra::EarlierRelease))
+    }
+
+    /// Returns whether it has dropped the next queued step.
+    fn skip_if(&mut self, is_skipped: impl Fn(Step) -> bool) -> bool {
+        self.queued.front().copied().is_some_and(is_skipped) && self.queued.pop_front().is_some()
     }
 
     pub(crate) fn next(&mut self, model: &Model) -> Option<Step> {
@@ -142,8 +147,8 @@ impl Generator {
             let upgrades = model.outdated.iter().map(|host| Step::Upgrade(*host));
             return upgrades.filter(|step| model.is_possible(*step)).choose(&mut self.rng);
         }
-        self.queued
-            .pop_front_if(|step| matches!(step, Step::Inbox(_)) && !model.is_possible(*step));
+        // The last step may have added this client too.
+        self.skip_if(|step| matches!(step, Step::Inbox(_)) && !model.is_possible(step));
         if self.queued.is_empty() && self.has_stages {
             self.queued = self.work_on_procedure(model).into_iter().collect();
         }

@@ -58,7 +58,7 @@ impl Life {
             Drain(from, to) => format!("share drain {from} --to {to} --yes"),
             Repair => match self.model.node_to_repair() {
                 Some(node) => format!("share repair {node} --yes"),
-                None => format!("cluster apply --yes"),
+                None => "cluster apply --yes".into(),
             },
             Export(name) => {
                 let made = self
