@@ -220,7 +220,9 @@ impl Life {
     pub(super) fn check_custody(&mut self) -> Result {
         let mut keys = self.model.keys.iter().filter(|(_, key)| key.deletion.is_none()).cycle();
         let Some((name, key)) = keys.nth(self.steps.len()) else { return Ok(()) };
-        let report = self.world.quorate(&self.operator(), &format!("who-owns {name}")).ok()?.json();
+        // It pins the newest records. In the planner's home, those would be a further source of a restore.
+        let home = format!("operator-{}", self.model.operators[2]);
+        let report = self.world.quorate(&home, &format!("who-owns {name}")).ok()?.json();
         let has_group = list(&report["access"]["grants"]).any(|grant| grant["group"] == "web");
         ensure!(
             (committee(&report), has_group)
