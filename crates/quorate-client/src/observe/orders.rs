@@ -76,7 +76,8 @@ impl Observer<'_> {
         Ok((orders, inventory))
     }
 
-    /// Adds the orders that created recovered versions. Such a record proves itself to every node.
+    /// Adds the orders that created recovered versions. A verified record proves its order, so all nodes
+    /// count as holders of that order.
     async fn add_births(
         &self,
         orders: &mut Vec<VerifiedOrder>,

@@ -32,7 +32,7 @@ impl Operator {
         stream::iter(calls).buffered(AT_ONCE).collect().await
     }
 
-    /// Returns all unlisted births of the versions that still exist.
+    /// Returns all unlisted births, except those of versions that no node which answers has.
     pub(super) async fn recovered_births(&self) -> Result<Vec<VerifiedOrder>, Error> {
         if !self.was_recovered() {
             return Ok(Vec::new());
