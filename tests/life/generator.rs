@@ -356,7 +356,7 @@ pub(crate) fn foresee(
     let mut generator = Generator::new(seed, steps);
     std::iter::from_fn(move || {
         let (step, before) = (generator.next(&model)?, model.clone());
-        model.foresee(step);
+        model.simulate(step);
         Some((step, before))
     })
 }

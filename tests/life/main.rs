@@ -494,7 +494,7 @@ fn kept_steps_are_possible() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());
         for line in run::read(&file) {
             let step = generator::parse(&line, &model);
-            model.foresee(step.unwrap_or_else(|| panic!("{}: {line}", file.display())));
+            model.simulate(step.unwrap_or_else(|| panic!("{}: {line}", file.display())));
         }
     }
 }

@@ -4,7 +4,16 @@ use super::{Hours, MONTH, Model, Version, WAIT, Waiting};
 use crate::step::{Course, Decision, Extra, Host, Name, Node, Phase, Source, Stage, Step, Victim};
 
 impl Model {
-    /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
+    /// Takes a step without a cluster, and then what coordinators do by themselves.
+    pub(crate) fn simulate(&mut self, step: Step) {
+        let had_mandate = self.mandate.is_some();
+        self.foresee(step);
+        if had_mandate && self.mandate.is_none() {
+            self.release_joiner();
+        }
+    }
+
+    /// Takes a step. Where a cluster has a choice, this takes one of its outcomes.
     pub(crate) fn foresee(&mut self, step: Step) {
         match step {
             Step::Inbox(decision) | Step::File(decision) => self.decide(decision, false),
