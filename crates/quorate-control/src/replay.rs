@@ -85,9 +85,12 @@ impl Replay {
     #[must_use]
     pub fn new(before: &Snapshot, prediction: Prediction) -> Option<Self> {
         let losses = prediction.events.iter().filter(|event| event.change.direction.withdraws());
+        let is_new = |key| before.keys.as_ref().is_ok_and(|keys| !keys.contains_key(key));
         let concerned: BTreeSet<_> = losses
             .filter_map(|event| match &event.change.subject {
-                Subject::Grant(key, _) | Subject::State(key) => Some(Search::Key(key.clone())),
+                Subject::Grant(key, _) | Subject::State(key) if !is_new(key) => {
+                    Some(Search::Key(key.clone()))
+                }
                 Subject::Client(key) | Subject::Member(_, key) => Some(Search::Client(*key)),
                 Subject::Issuer(..) => Some(Search::All),
                 _ => None,

@@ -39,10 +39,16 @@ impl Operator {
         }
         let live = self.history(&[Topic::Live]).await?;
         let mut births = BTreeMap::new();
-        for (_, birth) in self.unlisted_births(&live, |_| true).await {
+        for ((name, _), birth) in self.unlisted_births(&live, |_| true).await {
             match birth {
                 Ok(birth) => _ = births.insert(birth.hash(), birth),
-                Err(error) if error.is_key_unseen() => {}
+                Err(error) if error.is_key_unreachable() => {
+                    tracing::warn!(
+                        target: "quorate_client::ordering",
+                        "no node that answers has key {name}; its first grants are unknown"
+                    );
+                }
+                Err(Error::UnknownKey { .. }) => {}
                 Err(error) => return Err(error),
             }
         }

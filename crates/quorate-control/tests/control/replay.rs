@@ -7,8 +7,8 @@ use quorate_control::{
     replay::{Replay, Search},
 };
 use quorate_types::{
-    Action, Claims, EncryptionContext, Grantee, Hash, HeadWithClaims, Issuer, KeyGrant, KeyVersion,
-    Operation, RequestHead, RequestId, SetAccess, SetGroup, SetKeyState,
+    Action, Claims, Disabled, EncryptionContext, Grantee, Hash, HeadWithClaims, Issuer, KeyGrant,
+    KeyVersion, Operation, RequestHead, RequestId, SetAccess, SetGroup, SetKeyState,
 };
 
 fn group(longest: &[u32]) -> Action {
@@ -79,4 +79,20 @@ fn lost_alias_and_new_demand_are_not_called_harmless() {
         state.set_demands(demands);
     });
     assert_eq!(verdict(demanding), Some((0, 1)));
+}
+
+#[test]
+fn new_key_has_no_requests_to_replay() {
+    let cluster = world::founded();
+    let create = world::creation(world::key_name(0), world::committee(&[1, 2, 3, 4, 5], 3));
+    let create = cluster.draft(Action::CreateKey(create));
+    let mut created = cluster.clone();
+    created.enact(&create);
+    let disable = created.draft(state(|state| state.disabled = Disabled::All));
+    let is_replayed = |before: &_, decisions| {
+        let step = Step { decisions, awaits_effect: false };
+        Replay::new(before, predict(before, &[step])).is_some()
+    };
+    assert!(is_replayed(&created, vec![disable.clone()]));
+    assert!(!is_replayed(&cluster, vec![create, disable]));
 }

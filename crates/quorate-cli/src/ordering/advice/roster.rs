@@ -98,6 +98,7 @@ fn lost_keys(keys: &[KeyAtRisk], reasons: &[String]) -> String {
     )
 }
 
-const OVERRIDE: &str = "If these nodes are lost anyway, say --accept-lost-keys";
+const OVERRIDE: &str =
+    "If these nodes are lost anyway, say --accept-lost-keys; before a renewal, replace them";
 /// The most keys that a refusal names.
 const SHOWN: usize = 5;

@@ -131,8 +131,13 @@ impl Logs {
             true
         })
         .await;
-        match self.logs.pop().filter(|log| !log.is_gone) {
-            Some(Log { failure: Some((unread, _)), .. }) => Err(unread),
+        match self.logs.pop() {
+            // An answer that does not verify is not the node's word that it has no such log.
+            Some(Log { failure: Some((unread, _)), is_gone, .. })
+                if !is_gone || unread.is_proven_fault =>
+            {
+                Err(unread)
+            }
             log => Ok(log.and_then(|log| log.snapshot).map(|(size, _)| size)),
         }
     }
