@@ -89,6 +89,8 @@ pub(crate) struct Model {
     /// The nodes that were offline during a wait that each has to count by itself: for the end of the
     /// owner's rule, or for a roster when too few peers can attest that it has passed.
     behind: Nodes,
+    /// The offline nodes that have missed what they take only on the word of a threshold of peers.
+    late: Nodes,
     pub(crate) has_refresh_rule: bool,
     /// `Eve` reads what operators read.
     pub(crate) has_reader: bool,

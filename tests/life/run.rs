@@ -10,6 +10,7 @@ use crate::{
 };
 use std::{
     env, fs,
+    panic::{self, AssertUnwindSafe},
     path::{Path, PathBuf},
     sync::Mutex,
     thread,
@@ -93,7 +94,11 @@ fn live(checks: Checks, steps: impl FnOnce(&mut Life) -> Result) -> Ended {
     };
     let mut life = Life::begin(checks).expect("a cluster starts");
     life.unreported = is_tally().then(Vec::new);
-    let failure = steps(&mut life).and_then(|()| life.end()).err();
+    // A panic of the test must not lose the steps that have led to it.
+    let outcome =
+        panic::catch_unwind(AssertUnwindSafe(|| steps(&mut life).and_then(|()| life.end())));
+    let failure = outcome
+        .map_or_else(|_| Some(Failure::new(Check::Command, "the test panics".into())), Result::err);
     life.world.stop_all();
     Ended {
         lines: life.steps.iter().map(|step| format!("{step:?}")).collect(),

@@ -21,7 +21,13 @@ impl Life {
         let ids =
             [self.check_proposal(one, decisions[0])?, self.check_proposal(other, decisions[1])?];
         let approvals = both(ids.each_ref().map(|id| self.approval(id)), 1);
-        for (ran, decision) in approvals.into_iter().zip(decisions) {
+        for (at, (mut ran, decision)) in approvals.into_iter().zip(decisions).enumerate() {
+            // A creation that began under the backup order fails if that ends, and says to repeat it.
+            if decisions[1 - at] == Decision::StopBackups
+                && ran.stderr.contains("have ended backups")
+            {
+                ran = self.approve(&homes[1 - at], &ids[at]);
+            }
             ran.exits(self.done(decision))?;
         }
         for (at, (decision, id)) in decisions.into_iter().zip(ids).enumerate() {

@@ -14,13 +14,17 @@ pub(super) const SECOND: &str = "coordinator-2";
 
 impl Life {
     pub(super) fn start(&mut self, node: Node) -> Result {
-        let home = format!("node-{node}");
-        // A node that was offline during its renewal gets the roster from its administrator.
-        if self.model.unerased.has(node) {
-            let roster = format!("{}/roster.json", self.operator());
-            self.world.run(&format!("quorate-node renew --home {home} --roster {roster}")).ok()?;
+        for node in self.model.starting_with(node).iter() {
+            let home = format!("node-{node}");
+            // A node that was offline during its renewal gets the roster from its administrator.
+            if self.model.unerased.has(node) {
+                let roster = format!("{}/roster.json", self.operator());
+                self.world
+                    .run(&format!("quorate-node renew --home {home} --roster {roster}"))
+                    .ok()?;
+            }
+            self.world.start_server(&home);
         }
-        self.world.start_server(&home);
         let is_behind = self.model.start(node);
         self.wait_for_nodes()?;
         if is_behind {

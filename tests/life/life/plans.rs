@@ -176,7 +176,8 @@ impl Life {
     /// Returns that command's result; `None` if the plan has no such access.
     fn release_gains(&mut self, plan: &Forecast) -> Result<Option<Ran>> {
         let has = |is_meant: fn(&Decision) -> bool| plan.decisions.iter().any(is_meant);
-        if !has(|d| matches!(d, RequireApproval(..))) || !has(|d| matches!(d, Join(_) | Grant(..)))
+        if !has(|d| matches!(d, RequireApproval(..)))
+            || !has(|d| matches!(d, Join(_) | Grant(..) | AddCaller(..)))
         {
             return Ok(None);
         }

@@ -202,6 +202,9 @@ impl Model {
     pub(crate) fn apply(&mut self, Waiting { decision, signers, since, is_stranded, .. }: Waiting) {
         self.outdate_files(decision, true);
         self.note_later_gain(decision);
+        if decision.is_posting() || matches!(decision, Thaw(_)) {
+            self.note_late_nodes();
+        }
         if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
             self.key_mut(name).apply(decision, since);
         }

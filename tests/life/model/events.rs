@@ -1,7 +1,9 @@
 //! What each step does, and what time does.
 
 use super::{Hours, MONTH, Model, Version, WAIT, Waiting};
-use crate::step::{Course, Decision, Extra, Host, Name, Node, Phase, Source, Stage, Step, Victim};
+use crate::step::{
+    Course, Decision, Extra, Host, Name, Node, Nodes, Phase, Source, Stage, Step, Victim,
+};
 
 impl Model {
     /// Takes a step without a cluster, and then what coordinators do by themselves.
@@ -63,6 +65,7 @@ impl Model {
             Step::Unsubmitted(decision) => self.leave_unsubmitted(decision),
             Step::Withdrawn(_) | Step::RestartCoordinator | Step::RestartNodes => {}
             Step::Veto(decision) => {
+                self.note_late_nodes();
                 self.waiting.retain(|waiting| waiting.decision != decision);
                 self.renewal.take_if(|renewal| renewal.roster() == decision);
             }
@@ -100,10 +103,32 @@ impl Model {
 
     /// Returns whether the node still counts a wait that has ended elsewhere, so that operators wait too.
     pub(crate) fn start(&mut self, node: Node) -> bool {
-        let is_behind = self.behind.has(node);
-        (self.away, self.behind) = (self.away.without(node), self.behind.without(node));
-        self.complete(node);
+        let nodes = self.starting_with(node);
+        let is_behind = self.behind.and(nodes).count() > 0;
+        for set in [&mut self.away, &mut self.behind, &mut self.late] {
+            *set = set.minus(nodes);
+        }
+        nodes.iter().for_each(|node| self.complete(node));
         is_behind
+    }
+
+    /// A late node cannot catch up with too few peers, so operators start the other offline nodes too.
+    pub(crate) fn starting_with(&self, node: Node) -> Nodes {
+        let lacks_peers = self.late.has(node) && self.running().count() < self.most_peers_needed();
+        let others = self.dead_node().into_iter().fold(self.away, Nodes::without);
+        self.away.and(if lacks_peers { others } else { Nodes::default() }.with(node))
+    }
+
+    /// Returns the highest threshold that a node may know. The model forgets that of an unborn key.
+    fn most_peers_needed(&self) -> usize {
+        let versions = self.keys.values().flat_map(|key| &key.versions);
+        let committees =
+            versions.flat_map(|v| v.former.iter().chain(&v.ordered).chain([&v.committee]));
+        committees.map(|c| c.threshold).fold(if self.unborn.is_empty() { 0 } else { 4 }, usize::max)
+    }
+
+    pub(super) fn note_late_nodes(&mut self) {
+        self.late = self.away.iter().fold(self.late, Nodes::with);
     }
 
     fn recover_from(&mut self, source: Source) {
@@ -142,9 +167,10 @@ impl Model {
         self.waiting.sort_by_key(|waiting| waiting.decision.is_roster());
         let (staged, due) = self.waiting.iter().partition(|waiting| self.is_staged(waiting));
         self.waiting = staged;
-        let may_lack_peers =
-            !self.unborn.is_empty() || self.living().any(|(.., v)| v.committee.threshold > 3);
-        if !self.waiting.is_empty() && may_lack_peers {
+        if !self.cooling.is_empty() {
+            self.note_late_nodes();
+        }
+        if !self.waiting.is_empty() && self.most_peers_needed() > 3 {
             self.behind = self.behind.iter().chain(self.away.iter()).collect();
         }
         due
