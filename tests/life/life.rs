@@ -148,6 +148,9 @@ impl Life {
             self.world.pass(31);
             self.waiting.retain(|(decision, _)| *decision != joining);
         }
+        if self.model.rosters > before.rosters {
+            self.give_newcomer_peers()?;
+        }
         self.learn_owners_end()?;
         self.follow_scheduled_moves()?;
         if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {

@@ -489,6 +489,132 @@ fn fixed_seeds_have_every_theme() {
 }
 
 #[test]
+#[ignore = "long"]
+fn plan_leaves_the_rules_of_a_deleted_key() {
+    passes("deleted-key-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_defers_a_removal_until_its_substitute_acts() {
+    passes("deferred-ungrant");
+}
+
+#[test]
+#[ignore = "long"]
+fn crashed_plan_waits_for_its_own_cooling_off() {
+    passes("crash-begins-cooling-off");
+}
+
+#[test]
+#[ignore = "long"]
+fn joiner_is_guarded_by_an_earlier_rule() {
+    passes("guard-of-old-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_vetoes_no_grant_of_a_revoked_client() {
+    passes("grant-for-revoked");
+}
+
+#[test]
+#[ignore = "long"]
+fn gain_awaits_the_proof_of_any_restriction() {
+    passes("gain-after-unproven-end");
+}
+
+#[test]
+#[ignore = "long"]
+fn first_owners_rule_needs_its_own_nodes() {
+    passes("first-owner-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn overtaken_end_of_backups_is_not_advised() {
+    passes("overtaken-backup-stop");
+}
+
+#[test]
+#[ignore = "long"]
+fn later_operator_repeats_a_recovery() {
+    passes("later-operator-repeats-run");
+}
+
+#[test]
+#[ignore = "long"]
+fn few_disks_list_an_ended_rule_again() {
+    passes("ended-rule-few-disks");
+}
+
+#[test]
+#[ignore = "long"]
+fn destroyed_key_counts_for_the_highest_threshold() {
+    passes("destroyed-threshold");
+}
+
+#[test]
+#[ignore = "long"]
+fn unproven_group_leaves_its_keys_in_doubt() {
+    passes("joined-and-left");
+}
+
+#[test]
+#[ignore = "long"]
+fn rescue_disables_a_key_whose_deletion_is_unproven() {
+    passes("rescued-overdue-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn confirmation_without_keys_to_enable_is_complete() {
+    passes("confirm-without-keys");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_disables_a_version_whose_deletion_is_unproven() {
+    passes("restored-deleted-version");
+}
+
+#[test]
+#[ignore = "long"]
+fn continued_renewal_overtakes_a_waiting_move() {
+    passes("sequel-overtakes-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn advice_for_several_keys_can_be_followed() {
+    passes("two-restored-rsa-keys");
+}
+
+#[test]
+#[ignore = "long"]
+fn new_node_gets_the_owners_rule_from_enough_peers() {
+    passes("newcomer-without-peers");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_node_takes_an_expired_order_from_its_peers() {
+    passes("expired-at-late-node");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_node_follows_a_new_owners_rule() {
+    passes("owner-named-again");
+}
+
+#[test]
+#[ignore = "long"]
+fn two_late_nodes_count_their_own_wait() {
+    passes("two-late-nodes");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -28,7 +28,8 @@ impl Life {
             {
                 ran = self.approve(&homes[1 - at], &ids[at]);
             }
-            ran.exits(self.done(decision))?;
+            // The other decision may have come first.
+            ran.exits(&[self.done(decision), self.done_after(decisions[1 - at])].concat())?;
         }
         for (at, (decision, id)) in decisions.into_iter().zip(ids).enumerate() {
             self.expect(decision, Some(id), false);
@@ -36,6 +37,11 @@ impl Life {
         }
         self.model.foresee(Step::Together(decisions[0], decisions[1]));
         Ok(())
+    }
+
+    fn done_after(&self, first: Decision) -> &'static [i32] {
+        let lacks_own = first == Decision::NameOwner && self.model.after(first).lacks_own_nodes();
+        if lacks_own { self.done_by_all() } else { &[0] }
     }
 
     /// If the approval reports success, nobody repeats it, and the checks show whether that was true.

@@ -13,8 +13,8 @@ impl Life {
     pub(super) fn confirm_first(&mut self) -> Result {
         let (recovery, mut papers) = self.recovery();
         papers.confirmation = format!("recovery confirm {} --yes", papers.folder);
-        let lacks_signers =
-            !matches!(recovery.source, Source::Disks(_)) && self.model.operators != [1, 2, 3];
+        let lacks_signers = (recovery.lacks_proof || !matches!(recovery.source, Source::Disks(_)))
+            && self.model.operators != [1, 2, 3];
         if lacks_signers || self.model.has_had_approvals {
             let is_dropped =
                 |entry: &str| is_guard(entry) || lacks_signers && self.has_ended(entry);
@@ -27,8 +27,10 @@ impl Life {
         }
         // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
         let ran = self.world.quorate(&self.homes(None)[0], &papers.confirmation);
-        let may_be_complete = self.model.keys.values().all(|key| key.is_disabled)
-            || ran.json()["enabled_before"] != 0;
+        let is_open = |name: &Name| self.model.doubts.contains(&Subject::State(*name));
+        let may_be_complete =
+            self.model.keys.iter().all(|(name, key)| key.is_disabled || is_open(name))
+                || ran.json()["enabled_before"] != 0;
         if !(may_be_complete && ran.code == 0 && ran.json()["complete"] == true) {
             ran.stays_open(&[0, UNPROVEN])?;
         }
@@ -71,6 +73,12 @@ impl Life {
             for (name, key) in &mut self.model.keys {
                 key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());
             }
+        }
+        // An unproven order about the group leaves the keys in doubt for which it needs approvals.
+        let is_group_open = self.model.doubts.contains(&Subject::Group);
+        for (name, key) in self.model.keys.iter_mut().filter(|_| is_group_open) {
+            key.is_disabled |= key.approvals.contains(&Scope::Group)
+                && list(&report["disabled"]).any(|d| d["key"] == name.to_string());
         }
         self.model.foresee(Step::Recovery(Phase::LastConfirm));
         self.follow_sealed_gains()?;
@@ -172,11 +180,18 @@ impl Life {
                     if has_deletion {
                         key.versions[0].deletion.get_or_insert(now + WEEK);
                     }
+                    // An unproven deletion only disables its version. Operators keep that version.
+                    if key.versions[0].deletion.is_none()
+                        && list(&state["disabled"]).any(|v| *v == 1)
+                    {
+                        let enabled = self.order(&format!("key enable {name} --version 1"))?;
+                        enabled.exits(self.done(Decision::Seal))?;
+                    }
                 }
                 Subject::Group => {
                     let members = self.members()?;
                     self.model.members.retain(|party| members.contains(party));
-                    self.model.release_leavers();
+                    self.model.unbind_leavers();
                 }
                 Subject::Clients => {
                     let clients = self.read("client list")?;

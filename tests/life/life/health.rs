@@ -152,10 +152,7 @@ impl Life {
                 }
                 format!("{advised} --yes")
             }
-            ["share", ..] | ["cluster", "apply"] => {
-                format!("{} --yes", advised.replace("DURATION", "30d"))
-            }
-            ["key", "schedule-rotation", ..] => {
+            ["share", ..] | ["cluster", "apply"] | ["key", "schedule-rotation", ..] => {
                 let key = text(&finding["fields"]["keys"][0]);
                 format!("{} --yes", advised.replace("DURATION", "30d").replace("KEY", key))
             }
@@ -172,6 +169,9 @@ impl Life {
             // Operators no longer want what was to follow an overtaken order.
             ["order", "waiting", ..] if finding["about"] == "dropped" => {
                 return self.veto_id(text(&finding["fields"]["vetoable"]));
+            }
+            ["order", "waiting", ..] if text(&finding["mend"]).contains("order resume") => {
+                format!("order resume {}", text(&finding["fields"]["id"]))
             }
             ["key", "show", ..] => return self.finish_deletions(finding),
             // Each deletion that is left is meant, and only needs its time.

@@ -35,6 +35,15 @@ impl Life {
         Ok(())
     }
 
+    pub(super) fn give_newcomer_peers(&mut self) -> Result {
+        for node in self.model.away.iter() {
+            if self.model.may_strand_newcomer() && self.model.is_possible(Step::Start(node)) {
+                self.start(node)?;
+            }
+        }
+        Ok(())
+    }
+
     /// A home believes the end of the owner's rule only from two own nodes. So operators start those
     /// that are offline, and each then reads the rule.
     pub(super) fn learn_owners_end(&mut self) -> Result {
@@ -75,7 +84,12 @@ impl Life {
                 let ran = life.world.quorate(&life.operator(), &line);
                 ensure!(!ran.misses_coordinator(), Command, "it is still missed: {ran:?}");
                 // It proves each version's shares again, for which it needs as many nodes as before.
-                ran.exits(if life.model.can_run_recovery() { &[0] } else { &[0, UNPROVEN] })
+                let has_shares = life.model.most_missing() == life.model.away.count();
+                ran.exits(if has_shares && life.model.can_run_recovery() {
+                    &[0]
+                } else {
+                    &[0, UNPROVEN]
+                })
             })?;
         }
         self.wait_for_nodes()

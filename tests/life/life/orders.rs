@@ -80,7 +80,8 @@ impl Life {
         let is_ceremony = matches!(self.model.subjects(decision)[..], [Subject::Shares(_), ..])
             && !matches!(decision, Export(_) | CloseExport(_));
         let needs_all = match decision {
-            RequireApproval(..) | EndApproval(..) => true,
+            RequireApproval(..) | EndApproval(..) | RenewBackups | StopBackups => true,
+            NameOwner => self.model.after(decision).lacks_own_nodes(),
             // It needs ⌈(n + t)/2⌉ members.
             CancelDeletion(name) => self.model.keys[&name]
                 .versions

@@ -89,18 +89,22 @@ impl Life {
         }
         self.expect_plan(&plan);
         self.model.take_plan(&plan, course);
-        if !is_proven && let Some(ran) = self.release_gains(&plan)? {
-            ran.exits(self.done_by_all())?;
+        if !is_proven && self.start_provers(&plan)? {
+            if !plan.blocked.is_empty() && self.model.is_possible(Step::Apply(Course::Smooth)) {
+                return self.apply(Course::Smooth);
+            }
+            self.apply_again().exits(self.done_by_all())?;
         }
         self.learn_owners_end()?;
         self.eventually(|life| life.check_applied(&plan))?;
         self.end_guards(&plan)
     }
 
-    /// A client that waits to join a group gets its own copy of the group's new approval rule. As the
+    /// A client that waits to join a group gets its own copy of a changed key's approval rule. As the
     /// command advises, operators apply the file again after the wait, which ends that copy.
     fn end_guards(&mut self, plan: &Forecast) -> Result {
-        let has_rule = plan.decisions.iter().any(|d| matches!(d, RequireApproval(_, Scope::Group)));
+        let mut keys = plan.decisions.iter().filter_map(|d| self.model.keys.get(&d.key()?));
+        let has_rule = keys.any(|key| key.approvals.contains(&Scope::Group));
         let has_joiner = self.model.waiting.iter().any(|w| matches!(w.decision, Join(_)));
         if has_rule && has_joiner && plan.blocked.is_empty() && self.model.is_possible(Step::Wait) {
             self.act(Step::Wait)?;
@@ -171,22 +175,16 @@ impl Life {
         Ok(ran.code != UNPROVEN)
     }
 
-    /// Access under a new approval rule is given only once that rule is proven, since offline nodes
-    /// would serve it without approvals. Operators bring those nodes back, and apply the file again.
-    /// Returns that command's result; `None` if the plan has no such access.
-    fn release_gains(&mut self, plan: &Forecast) -> Result<Option<Ran>> {
-        let has = |is_meant: fn(&Decision) -> bool| plan.decisions.iter().any(is_meant);
-        if !has(|d| matches!(d, RequireApproval(..)))
-            || !has(|d| matches!(d, Join(_) | Grant(..) | AddCaller(..)))
-        {
-            return Ok(None);
-        }
-        for step in self.model.away.iter().map(Step::Start).collect::<Vec<_>>() {
+    /// A gain comes only once the restrictions before it are proven, since offline nodes would serve it
+    /// without them. Operators bring those nodes back. Returns whether they now apply the file again.
+    fn start_provers(&mut self, plan: &Forecast) -> Result<bool> {
+        let away = self.model.away;
+        for step in away.iter().map(Step::Start).filter(|_| plan.has_dependant()) {
             if self.model.is_possible(step) {
                 self.act(step)?;
             }
         }
-        Ok(Some(self.apply_again()))
+        Ok(self.model.away != away)
     }
 
     fn apply_again(&self) -> Ran {
@@ -214,14 +212,14 @@ impl Life {
     /// Waits and applies the file again, until nothing is left of its plan.
     fn see_through(&mut self, plan: &Forecast) -> Result {
         for _ in 0..=STAGES {
-            if !self.model.cooling.is_empty() {
+            if !self.model.cooling.is_empty() || plan.begins_cooling_off() {
                 self.pass(WAIT)?;
                 self.model.pass(WAIT);
                 self.eventually(Self::check_nothing_is_due)?;
             }
             let mut ran = self.apply_again();
-            if ran.code == UNPROVEN {
-                ran = self.release_gains(plan)?.unwrap_or(ran);
+            if ran.code == UNPROVEN && self.start_provers(plan)? {
+                ran = self.apply_again();
             }
             let ran = ran.exits(&[self.done_by_all(), &[WAITS]].concat())?;
             if ran.code != WAITS && list(&ran.json()["waiting"]).next().is_none() {

@@ -160,7 +160,7 @@ impl Life {
         let is_saved = |name: Name, number: u32| {
             list(&plan["saved"]).any(|v| v["key"] == name.to_string() && v["version"] == number)
         };
-        if recovery.may_lack_seal {
+        if recovery.may_lack_seal || recovery.lacks_nodes {
             self.model
                 .void(|name, v| recovery.destroyed.contains(&v.birth) && !is_saved(name, v.number));
         }

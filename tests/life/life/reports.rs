@@ -285,9 +285,13 @@ impl Life {
                     life.model.key_mut(name).grants.insert(to);
                     return Ok(());
                 }
+                // Nothing is left to order again of a caller whose gateway has lost its whole grant.
+                let has_gateway =
+                    life.model.keys[&name].grants.iter().any(|to| to.caller().is_some());
+                let is_void = matches!(waiting.decision, AddCaller(..)) && !has_gateway;
                 let findings = life.read("cluster status")?["findings"].to_string();
                 ensure!(
-                    findings.contains(&id[..8]),
+                    is_void || findings.contains(&id[..8]),
                     Status,
                     "{:?} is dropped without a finding",
                     waiting.decision

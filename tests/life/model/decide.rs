@@ -202,7 +202,7 @@ impl Model {
     pub(crate) fn apply(&mut self, Waiting { decision, signers, since, is_stranded, .. }: Waiting) {
         self.outdate_files(decision, true);
         self.note_later_gain(decision);
-        if decision.is_posting() || matches!(decision, Thaw(_)) {
+        if decision.is_posting() || decision.is_roster() || matches!(decision, Thaw(_)) {
             self.note_late_nodes();
         }
         if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
@@ -281,9 +281,8 @@ impl Model {
             NameOwner => self.has_owner = true,
             EndOwner => {
                 self.has_owner = false;
-                if !self.cooling.is_empty() {
-                    self.behind = self.behind.iter().chain(self.away.iter()).collect();
-                }
+                // A cooling-off that begins before their return makes them count a wait too.
+                self.behind = self.away.iter().fold(self.behind, Nodes::with);
             }
             StartRefreshRule | EndRefreshRule => {
                 self.has_refresh_rule = decision == StartRefreshRule;

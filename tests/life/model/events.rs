@@ -1,6 +1,6 @@
 //! What each step does, and what time does.
 
-use super::{Hours, MONTH, Model, Version, WAIT, Waiting};
+use super::{Hours, Key, MONTH, Model, Version, WAIT, Waiting};
 use crate::step::{
     Course, Decision, Extra, Host, Name, Node, Nodes, Phase, Source, Stage, Step, Victim,
 };
@@ -127,6 +127,19 @@ impl Model {
         committees.map(|c| c.threshold).fold(if self.unborn.is_empty() { 0 } else { 4 }, usize::max)
     }
 
+    /// Returns whether a node that has just joined may have too few peers to learn which waits have passed.
+    pub(crate) fn may_strand_newcomer(&self) -> bool {
+        let needs_four = self.has_owner && self.nodes.count() > 5
+            || !self.cooling.is_empty() && self.most_peers_needed() > 3;
+        needs_four && self.running().count() <= 4
+    }
+
+    /// Returns whether fewer nodes run than a key's threshold. What expires then reaches no other node.
+    pub(super) fn is_below_a_threshold(&self) -> bool {
+        let is_high = |key: &Key| key.versions.iter().any(|version| version.terms().threshold > 3);
+        self.running().count() < 4 && (!self.unborn.is_empty() || self.keys.values().any(is_high))
+    }
+
     pub(super) fn note_late_nodes(&mut self) {
         self.late = self.away.iter().fold(self.late, Nodes::with);
     }
@@ -167,10 +180,9 @@ impl Model {
         self.waiting.sort_by_key(|waiting| waiting.decision.is_roster());
         let (staged, due) = self.waiting.iter().partition(|waiting| self.is_staged(waiting));
         self.waiting = staged;
-        if !self.cooling.is_empty() {
-            self.note_late_nodes();
-        }
-        if !self.waiting.is_empty() && self.most_peers_needed() > 3 {
+        self.note_late_nodes();
+        let has_few_peers = !self.cooling.is_empty() && self.running().count() < 4;
+        if (has_few_peers || !self.waiting.is_empty()) && self.most_peers_needed() > 3 {
             self.behind = self.behind.iter().chain(self.away.iter()).collect();
         }
         due

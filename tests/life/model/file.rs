@@ -2,7 +2,7 @@
 
 use super::Model;
 use crate::step::{
-    Committee, Decision, Grantee, Kind, Name, Scheme,
+    Committee, Decision, Grantee, Kind, Name, Party, Scheme,
     Setting::{self, *},
     Step,
 };
@@ -43,6 +43,10 @@ impl File {
 
     pub(crate) fn has(&self, setting: Setting) -> bool {
         self.wants(setting) == Some(true)
+    }
+
+    pub(super) fn revokes(&self, party: Party) -> bool {
+        self.wants(Client(party)) == Some(false)
     }
 
     /// Returns whether the file has all that a decision names, and does not state it yet.

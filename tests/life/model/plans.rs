@@ -26,6 +26,29 @@ impl Forecast {
         Self { decisions: vec![decision], ..Self::default() }
     }
 
+    /// Returns whether a gain may have to await the proof of another decision.
+    pub(crate) fn has_dependant(&self) -> bool {
+        let is_gain = |decision: &Decision| {
+            matches!(
+                decision,
+                Join(_)
+                    | Grant(..)
+                    | AddCaller(..)
+                    | Enable(_)
+                    | AddClient(_)
+                    | EndApproval(..)
+                    | Create(..)
+                    | StartRotation(_)
+                    | GiveMandate(_)
+            )
+        };
+        self.decisions.len() > 1 && self.decisions.iter().any(is_gain)
+    }
+
+    pub(crate) fn begins_cooling_off(&self) -> bool {
+        self.decisions.iter().any(|decision| matches!(decision, CoolOff(_)))
+    }
+
     /// Returns whether a setting may wait for a key that cannot be created.
     pub(crate) fn holds_up(&self, setting: Setting) -> bool {
         setting.key().is_some_and(|name| self.blocked.contains(&name))
@@ -78,7 +101,11 @@ impl Model {
             .map(|waiting| waiting.decision)
             .find(|decision| {
                 decision.setting().is_some_and(|(setting, is_on)| {
-                    self.file().wants(setting) == Some(!is_on) && !self.is_moot(setting)
+                    // What waits for a revoked client gives nothing, unless that is an issuer.
+                    let is_void = self.is_moot(setting)
+                        || setting.party().is_some_and(|party| self.file().revokes(party));
+                    self.file().wants(setting) == Some(!is_on)
+                        && (!is_void || setting == Setting::Member(Party::Issuer))
                 })
             })
             .filter(|_| !self.refuses_file() && !self.is_earlier_release)
@@ -98,6 +125,14 @@ impl Model {
         {
             return None;
         }
+        // A plan also takes a revoked issuer out of the group.
+        let is_revoked = self.revoked.contains(&Party::Issuer) || file.revokes(Party::Issuer);
+        if is_revoked
+            && self.members.contains(&Party::Issuer)
+            && !self.rivals(Leave(Party::Issuer)).is_empty()
+        {
+            return None;
+        }
         let (mut plan, mut state, mut waits) = (Forecast::default(), self.expected(), false);
         for setting in Setting::all() {
             if plan.holds_up(setting) || setting.key().is_some_and(|name| self.is_lost(name)) {
@@ -106,6 +141,9 @@ impl Model {
             let Some(decision) = state.toward(file, setting) else { continue };
             if !self.rivals(decision).is_empty() {
                 return None;
+            }
+            if self.awaits_substitute(decision, file) {
+                continue;
             }
             if let Create(name, ..) = decision
                 && state.is_blocked(decision, file)
@@ -120,7 +158,10 @@ impl Model {
             if is_early || state.is_blocked(decision, file) || !state.can_plan(decision) {
                 return None;
             }
-            if matches!(decision, GiveMandate(_)) && !plan.blocked.is_empty() {
+            if matches!(decision, GiveMandate(_))
+                && !plan.blocked.is_empty()
+                && state.mandate.is_none()
+            {
                 plan.defers_mandate = true;
                 continue;
             }
@@ -131,7 +172,25 @@ impl Model {
         }
         waits |= !self.waiting.is_empty() && plan.decisions.iter().any(|d| self.must_wait(*d));
         plan.is_staged |= waits && plan.decisions.len() + plan.blocked.len() > 1;
+        // A gain that awaits a proof comes after the plan's own cooling-off.
+        let may_lack_proof = self.most_missing() > 1 || self.lacks_own_nodes();
+        plan.is_staged |= may_lack_proof && plan.has_dependant() && plan.begins_cooling_off();
         (!plan.is_staged || self.waiting.is_empty() && plan.blocked.is_empty()).then_some(plan)
+    }
+
+    /// Returns whether a client keeps its way to a key, because its next one still waits.
+    fn awaits_substitute(&self, decision: Decision, file: &File) -> bool {
+        match decision {
+            Ungrant(name, to) => {
+                file.has(Setting::Granted(name, Grantee::Group))
+                    && to.party().is_some_and(|party| self.awaits(Join(party)))
+            }
+            Leave(party) => self.waiting.iter().any(|waiting| {
+                matches!(waiting.decision, Grant(name, to)
+                    if to.party() == Some(party) && self.keys[&name].grants.contains(&Grantee::Group))
+            }),
+            _ => false,
+        }
     }
 
     /// Returns whether the nodes, clients and kinds of keys that a file names are the cluster's.
@@ -164,6 +223,7 @@ impl Model {
             }
             _ if is_on == self.has(setting) => return None,
             _ if setting.party().is_some_and(|party| self.revoked.contains(&party)) => return None,
+            CoolingOff(_) if self.is_moot(setting) => return None,
             Granted(name, to) => {
                 // The gateway has one grant for both of its callers.
                 let mut callers = Grantee::ALL.into_iter().filter(|c| c.party() == to.party());
@@ -216,6 +276,8 @@ impl Model {
                 GiveMandate(_) => self.mandate.is_some(),
                 // The plan also takes it out of the group.
                 Revoke(party) => self.has_had_approvals && self.members.contains(&party),
+                // The joiner's copy of a key's approval rule ends later.
+                Join(_) => self.has_had_approvals && !self.must_wait(decision),
                 RenewBackups => self.is_backup_mistyped,
                 _ => false,
             }

@@ -95,7 +95,7 @@ impl Model {
                 !has && self.births == 0 && self.cooling.is_empty() && self.away.count() == 0
             }
             Step::Month if self.has_refresh_rule && self.has_stalled_key() => false,
-            Step::Month if self.is_yearly_version_near() => false,
+            Step::Month if self.is_yearly_version_near() || self.is_below_a_threshold() => false,
             Step::Wait | Step::Month => self.stuck().is_none(),
             Step::Fetch => self.backs_up_keys() && !self.keys.is_empty(),
             Step::Rescue(_) => self.living().next().is_some(),
@@ -273,7 +273,7 @@ impl Model {
                             && !self.halts(v.committee.nodes)
                     })
             }
-            AddClient(party) => !self.clients.contains(&party),
+            AddClient(party) => !self.clients.contains(&party) && !self.revoked.contains(&party),
             Revoke(party) => party != Party::Ann && self.is_client(party),
             Join(party) => self.is_client(party) && !self.members.contains(&party),
             Leave(party) => self.members.contains(&party),

@@ -26,6 +26,8 @@ pub(crate) struct Recovery {
     pub(crate) may_lack_seal: bool,
     /// Fewer of the roster's nodes than the highest threshold state what they have applied.
     pub(crate) lacks_proof: bool,
+    /// Some of the roster's nodes state nothing.
+    pub(crate) lacks_nodes: bool,
 }
 
 impl Model {
@@ -186,8 +188,8 @@ impl Model {
         let (kept, living) = (self.births(), before.living().map(|(.., v)| v.birth).collect());
         let is_short = |key: &Key| key.versions.iter().any(|v| !kept.contains(&v.birth));
         let losses = before.keys.iter().filter(|(_, key)| is_short(key)).map(|(name, _)| *name);
-        let highest =
-            before.living().chain(self.living()).map(|(.., v)| v.committee.threshold).max();
+        let versions = before.keys.values().chain(self.keys.values()).flat_map(|key| &key.versions);
+        let highest = versions.map(|version| version.committee.threshold).max();
         let recovery = Recovery {
             next: Phase::Sign,
             source,
@@ -199,6 +201,7 @@ impl Model {
             destroyed: &before.births() - &living,
             may_lack_seal: source == Source::Backup && before.has_old_copy(),
             lacks_proof: Some(witnesses.count()) < highest,
+            lacks_nodes: witnesses != self.nodes,
         };
         if !self.is_earlier_release {
             self.lost.extend(&recovery.losses | &self.unborn);
@@ -207,6 +210,14 @@ impl Model {
         // A copy without a seal may not prove that a deletion was due. Its key then returns disabled.
         if recovery.may_lack_seal && !self.is_whole() {
             for key in self.keys.values_mut() {
+                key.is_disabled |= key.deletion.take().is_some();
+            }
+        }
+        // A deletion that was not carried out counts only if enough members state it.
+        for key in
+            self.keys.values_mut().filter(|key| recovery.lacks_nodes && !key.is_deletion_agreed)
+        {
+            if recovery.destroyed.contains(&key.newest().birth) {
                 key.is_disabled |= key.deletion.take().is_some();
             }
         }
@@ -314,10 +325,14 @@ impl Model {
 
     /// After a recovery, a removal that was not in effect counts whole. That would end the leaver's
     /// need for approvals, so those keys stay disabled until operators enable them.
-    pub(crate) fn release_leavers(&mut self) {
+    fn release_leavers(&mut self) {
         for key in self.keys.values_mut() {
             key.is_disabled |= self.bound != self.members && key.approvals.contains(&Scope::Group);
         }
+        self.unbind_leavers();
+    }
+
+    pub(crate) fn unbind_leavers(&mut self) {
         self.bound = self.members.clone();
     }
 

@@ -252,6 +252,12 @@ impl Model {
         if let Some(mandate) = self.mandate.as_mut().filter(|_| follows) {
             (mandate.is_stranded, mandate.signers) = (false, signers.into());
         }
+        // A key's new order overtakes the move that waits.
+        let lacking = self.living().filter(|(.., version)| version.replaced.count() > 0);
+        let moved = lacking.filter(|(name, ..)| !self.keys[name].is_move_ordered);
+        let overtaken =
+            Vec::from_iter(moved.flat_map(|(name, ..)| self.rivals(Decision::Refresh(name))));
+        self.waiting.retain(|waiting| !overtaken.contains(&waiting.decision));
         for key in self.keys.values_mut() {
             key.is_move_ordered = true;
         }
@@ -280,8 +286,10 @@ impl Model {
     /// turn, up to the first that cannot.
     pub(crate) fn movable(&self) -> impl Iterator<Item = (Name, &Version)> {
         self.keys.iter().filter(|(_, key)| key.is_move_ordered).flat_map(|(name, key)| {
-            let open =
-                key.versions.iter().filter(|v| v.replaced.count() > 0 && !self.is_past(v.deletion));
+            let open = key
+                .versions
+                .iter()
+                .filter(|v| v.replaced.count() > 0 && !self.is_past(key.deletion.or(v.deletion)));
             open.take_while(|v| self.can_follow(key, v)).map(|version| (*name, version))
         })
     }
@@ -302,7 +310,14 @@ impl Model {
     pub(crate) fn must_close(&self) -> bool {
         let has_sure_schedule =
             |(name, key): (&Name, &Key)| key.rotation.is_none() || self.must_rotate(*name);
+        // Shares that await their destruction keep a renewal open.
+        let may_linger = |key: &Key| {
+            let is_overdue =
+                |v: &Version| v.replaced.count() > 0 && self.is_past(key.deletion.or(v.deletion));
+            !key.is_deletion_agreed && key.versions.iter().any(is_overdue)
+        };
         self.away.count() == 0
+            && !self.keys.values().any(may_linger)
             && self.successors().count() == 0
             && !self.is_mandate_paused()
             && self.keys.iter().all(has_sure_schedule)
