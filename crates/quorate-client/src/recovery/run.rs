@@ -124,7 +124,11 @@ impl Dealings {
         if self.readiness.ready == 0 {
             return Err(RecoveryError::AwaitsDealers);
         }
-        if !recovery.cluster().roster().is_operator(&operator.identity().public()) {
+        // Operators repeat the run for a coordinator that was offline, perhaps rosters later.
+        let own = operator.identity().public();
+        if !recovery.cluster().roster().is_operator(&own)
+            && !operator.cluster().roster().is_operator(&own)
+        {
             return Err(RecoveryError::NotOperator);
         }
         let (absent, mut warnings) =

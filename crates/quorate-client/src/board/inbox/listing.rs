@@ -215,7 +215,7 @@ impl Inbox<'_> {
         {
             return pending;
         }
-        if let (Papers::Backup(proposal), Stage::Open) = (&pending.papers, &pending.stage)
+        if let Papers::Backup(proposal) = &pending.papers
             && let Some(objection) = Backups::new(self.operator).review(proposal).await.objection
         {
             pending.stage = Stage::Stale(objection.to_string());
