@@ -615,6 +615,96 @@ fn two_late_nodes_count_their_own_wait() {
 }
 
 #[test]
+#[ignore = "long"]
+fn late_withdrawal_outlives_a_roster() {
+    passes("late-withdrawal");
+}
+
+#[test]
+#[ignore = "long"]
+fn vetoed_grant_still_delays_a_joiner() {
+    passes("vetoed-grant-counts");
+}
+
+#[test]
+#[ignore = "long"]
+fn lone_own_node_is_released_by_its_administrator() {
+    passes("lone-own-node");
+}
+
+#[test]
+#[ignore = "long"]
+fn destroyed_keys_rule_delays_no_removal() {
+    passes("rule-of-destroyed-key");
+}
+
+#[test]
+#[ignore = "long"]
+fn copy_of_a_rule_is_shown_as_its_own_change() {
+    passes("shown-guard");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_leaves_a_schedule_on_its_committee() {
+    passes("schedule-left-behind");
+}
+
+#[test]
+#[ignore = "long"]
+fn removal_of_a_revoked_issuer_waits() {
+    passes("revoked-issuer-leaves");
+}
+
+#[test]
+#[ignore = "long"]
+fn signers_see_the_wait_for_a_vetoed_mandate() {
+    passes("vetoed-mandate-delays");
+}
+
+#[test]
+#[ignore = "long"]
+fn removal_awaits_the_proof_of_its_guard() {
+    passes("unproven-guard-of-leaver");
+}
+
+#[test]
+#[ignore = "long"]
+fn proposer_gives_up_a_partial_withdrawal() {
+    passes("partial-withdrawal");
+}
+
+#[test]
+#[ignore = "long"]
+fn adopted_key_keeps_its_cooling_off() {
+    passes("namesakes-cooling-off");
+}
+
+#[test]
+#[ignore = "long"]
+fn rescue_brings_an_overdue_version_back() {
+    passes("rescued-overdue-version");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_a_later_cancellation() {
+    passes("cancelled-after-backup");
+}
+
+#[test]
+#[ignore = "long"]
+fn name_stays_reserved_after_a_destruction() {
+    passes("reserved-after-destruction");
+}
+
+#[test]
+#[ignore = "long"]
+fn advice_names_the_rule_that_stops_it() {
+    passes("rule-stops-replacement");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

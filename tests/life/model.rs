@@ -132,6 +132,10 @@ pub(crate) struct Key {
     pub(crate) scheme: Scheme,
     pub(crate) versions: Vec<Version>,
     pub(crate) grants: BTreeSet<Grantee>,
+    /// The grantees of announced orders, with their expiry. A veto may have missed a node.
+    announced: BTreeMap<Grantee, Hours>,
+    /// Those of them that no order in effect has followed.
+    promised: BTreeSet<Grantee>,
     pub(crate) approvals: BTreeSet<Scope>,
     pub(crate) is_disabled: bool,
     pub(crate) deletion: Option<Hours>,

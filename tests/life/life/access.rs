@@ -42,6 +42,11 @@ impl Life {
             return Ok(());
         }
         self.eventually(|life| {
+            // No other own node can confirm its disk, so its administrator does.
+            let own = life.model.running().iter().filter(|node| life.model.is_own(*node));
+            if let [node] = Vec::from_iter(own)[..] {
+                life.world.run(&format!("quorate-node release --home node-{node}")).ok()?;
+            }
             let status =
                 life.runtime.block_on(life.applications[&User::Ann].client.cluster_status());
             let nodes = status.map_err(failed(Check::Status))?.nodes;

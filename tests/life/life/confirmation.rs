@@ -5,9 +5,10 @@ use crate::{
     failure::Result,
     model::{Subject, WEEK},
     step::{Decision, Name, Party, Phase, Scope, Setting, Source, Step},
-    world::{list, text},
+    world::{Ran, list, text},
 };
 use serde_json::Value;
+use std::fs;
 
 impl Life {
     pub(super) fn confirm_first(&mut self) -> Result {
@@ -26,7 +27,7 @@ impl Life {
             papers.confirmation.extend(disabled.map(|(name, _)| format!(" --except {name}")));
         }
         // If no key is left to enable, the first signer is told that the restrictions do not bind yet.
-        let ran = self.world.quorate(&self.homes(None)[0], &papers.confirmation);
+        let ran = self.confirm_as(&self.homes(None)[0], &papers.confirmation)?;
         let is_open = |name: &Name| self.model.doubts.contains(&Subject::State(*name));
         let may_be_complete =
             self.model.keys.iter().all(|(name, key)| key.is_disabled || is_open(name))
@@ -37,6 +38,19 @@ impl Life {
         *self.recoveries.last_mut().expect("it is planned") = papers;
         self.model.foresee(Step::Recovery(Phase::FirstConfirm));
         Ok(())
+    }
+
+    /// The whole copies of withdrawals leave with their last signer, so their proposer gives them up.
+    fn confirm_as(&self, home: &str, line: &str) -> Result<Ran> {
+        let ran = self.world.quorate(home, line);
+        let partial = ran.json()["partly_signed_withdrawals"].take();
+        if self.model.operators[1] == 2 || list(&partial).next().is_none() {
+            return Ok(ran);
+        }
+        for hash in list(&partial).map(text) {
+            fs::remove_file(self.world.path(&format!("{home}/withdrawals/{hash}.partial")))?;
+        }
+        Ok(self.world.quorate(home, line))
     }
 
     pub(super) fn confirm_last(&mut self) -> Result {
@@ -68,7 +82,8 @@ impl Life {
         // So do those of a withdrawal that only its proposer's home knows after several recoveries.
         let has = |field: &str| list(&report[field]).next().is_some();
         if has("untaken_withdrawals") && !self.model.doubts.is_empty()
-            || has("partly_signed_withdrawals") && self.recoveries.len() > 1
+            || has("partly_signed_withdrawals")
+                && (self.recoveries.len() > 1 || !self.model.doubts.is_empty())
         {
             for (name, key) in &mut self.model.keys {
                 key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());

@@ -235,6 +235,8 @@ impl Life {
     fn finish_replacement(&self, advised: &str) -> Result {
         for home in self.homes(None) {
             let ran = self.world.quorate(&home, &format!("{advised} --yes"));
+            // The reason may name a rule, and the error does not repeat it.
+            ensure!(!ran.stderr.contains("CANNOT FOLLOW"), Command, "{}", ran.stderr);
             if ran.may_stay_open(self.advised_codes())?.json()["done"] == true {
                 break;
             }

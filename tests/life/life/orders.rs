@@ -86,7 +86,8 @@ impl Life {
             CancelDeletion(name) => self.model.keys[&name]
                 .versions
                 .iter()
-                .any(|version| version.committee.threshold + 1 == version.committee.nodes.count()),
+                .flat_map(|version| version.ordered.into_iter().chain([version.committee]))
+                .any(|committee| committee.threshold + 1 == committee.nodes.count()),
             _ => decision.is_about_halt(),
         };
         let can_spare = !needs_all

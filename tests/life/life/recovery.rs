@@ -3,7 +3,7 @@
 use super::{Life, commands::CUSTODIANS, mistakes::check_refused, reports::committee};
 use crate::{
     failure::{Result, ensure},
-    model::Recovery,
+    model::{Recovery, WEEK},
     step::{Choice, Confirm, Name, Node, Phase, Source, Step, Victim},
     world::{list, text},
 };
@@ -163,6 +163,14 @@ impl Life {
         if recovery.may_lack_seal || recovery.lacks_nodes {
             self.model
                 .void(|name, v| recovery.destroyed.contains(&v.birth) && !is_saved(name, v.number));
+        }
+        // A version that comes back awaits its deletion for another week.
+        let now = self.model.now;
+        for (name, key) in &mut self.model.keys {
+            let first = &mut key.versions[0];
+            if first.deletion.is_some_and(|date| date <= now) && is_saved(*name, first.number) {
+                first.deletion = Some(now + WEEK);
+            }
         }
         for (name, number, _) in self.model.living() {
             ensure!(

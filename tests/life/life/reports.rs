@@ -282,7 +282,7 @@ impl Life {
             let id = self.id_of(waiting.decision);
             self.eventually(|life| {
                 if life.granted(name)?.contains(&to) {
-                    life.model.key_mut(name).grants.insert(to);
+                    life.model.enact(AddCaller(name, to));
                     return Ok(());
                 }
                 // Nothing is left to order again of a caller whose gateway has lost its whole grant.

@@ -83,6 +83,8 @@ pub(super) fn concerns(change: &Value, setting: Setting) -> bool {
     let has_subject = match setting {
         CoolingOff(None) => keys.is_empty(),
         Member(Party::Issuer) => true,
+        // A plan's copy of a group's rule for one client is no setting.
+        Approval(..) if !change["client_key"].is_null() => false,
         Approval(_, scope) => (change["group"] == "web") == (scope == Scope::Group),
         Granted(_, to) if to.party().is_none() => change["group"] == "web",
         _ => setting.party().is_none_or(|party| change["client"] == party.to_string()),

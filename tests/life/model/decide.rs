@@ -49,6 +49,12 @@ impl Model {
         for (name, key) in &mut self.keys {
             key.grants.retain(|grantee| after.keys[name].grants.contains(grantee));
         }
+        if let Grant(name, _) | AddCaller(name, _) = decision {
+            let (end, grants, key) =
+                (self.now + WEEK, &after.keys[&name].grants, self.key_mut(name));
+            key.announced.extend(grants.iter().map(|to| (*to, end)));
+            key.promised.extend(grants);
+        }
         self.waiting.push(signed);
     }
 
@@ -63,7 +69,7 @@ impl Model {
     }
 
     /// Returns the subject from which a decision takes something away.
-    fn withdrawn(&self, decision: Decision) -> Option<Subject> {
+    pub(super) fn withdrawn(&self, decision: Decision) -> Option<Subject> {
         let withdraws = match decision {
             Grant(name, _) => {
                 !self.keys[&name].grants.is_subset(&self.after(decision).keys[&name].grants)
@@ -110,7 +116,11 @@ impl Model {
     /// A newcomer gains the group's keys, and a leaver the end of the group's approval rules.
     fn group_waits(&self, decision: Decision, cools: impl Fn(Name) -> bool) -> bool {
         let joins = matches!(decision, Join(_));
-        let has = |name, to| self.keys[&name].grants.contains(&to) || self.awaits(Grant(name, to));
+        let has = |name, to| {
+            let key = &self.keys[&name];
+            let is_announced = key.announced.get(&to).is_some_and(|end| self.now < *end);
+            key.grants.contains(&to) || is_announced && (joins || key.promised.contains(&to))
+        };
         let keeps = |name, party: Party| {
             let is_way =
                 |to: &Grantee| to.party().is_some_and(|p| p == party || party == Party::Issuer);
@@ -119,12 +129,14 @@ impl Model {
                 && matches!(party, Party::Ann | Party::Issuer);
             holds || Grantee::ALL.into_iter().filter(is_way).any(|to| has(name, to))
         };
-        let leavers = &(&self.bound - &self.after(decision).members) - &self.revoked;
+        let mut leavers = &self.bound - &self.after(decision).members;
+        // Revoking an issuer does not free its machines from a rule.
+        leavers.retain(|party| *party == Party::Issuer || !self.revoked.contains(party));
         let mut cooling = self.keys.iter().filter(|(name, _)| cools(**name));
         (joins && self.cooling.contains(&None))
             || (joins && self.is_group_mandated && !self.cooling.is_empty())
             || cooling.any(|(name, key)| {
-                let is_ruled = key.approvals.contains(&Scope::Group);
+                let is_ruled = key.approvals.contains(&Scope::Group) && !self.is_past(key.deletion);
                 (joins && has(*name, Grantee::Group))
                     || (is_ruled && leavers.iter().any(|party| keeps(*name, *party)))
             })
@@ -322,6 +334,8 @@ impl Key {
             scheme,
             versions: Vec::new(),
             grants: [Grantee::Ann].into(),
+            announced: [].into(),
+            promised: [].into(),
             approvals: [].into(),
             is_disabled: false,
             deletion: None,
@@ -342,6 +356,9 @@ impl Key {
     /// Applies the part of a decision that concerns only this key.
     fn apply(&mut self, decision: Decision, since: u64) {
         let in_a_week = since + WEEK;
+        if matches!(decision, Grant(..) | AddCaller(..) | Ungrant(..)) {
+            self.promised.clear();
+        }
         match decision {
             ScheduleRotation(_) | StartRotation(_) => {
                 self.has_former_schedule = false;

@@ -196,11 +196,14 @@ impl Model {
         })
     }
 
-    /// Returns whether a later rule stops a schedule that the file states.
+    /// Returns whether a schedule that the file states has not followed its key, or a later rule stops it.
     pub(crate) fn has_stopped_schedule(&self) -> bool {
         let mut scheduled = self.keys.iter().filter(|(name, _)| self.file().has(Schedule(**name)));
         scheduled.any(|(_, key)| {
-            key.rotation.iter().any(|own| !self.rules_allow(key.scheme, own.committee))
+            key.rotation.iter().any(|own| {
+                own.committee != key.newest().committee
+                    || !self.rules_allow(key.scheme, own.committee)
+            })
         })
     }
 

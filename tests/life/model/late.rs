@@ -1,7 +1,7 @@
 //! Orders that come late: files that were put aside, and orders that others overtake or that fall due
 //! during an outage.
 
-use super::{Hours, Model, Subject, Version, WAIT, WEEK, Waiting};
+use super::{Hours, Model, Operator, Subject, Version, WAIT, WEEK, Waiting};
 use crate::step::{
     Decision::{self, *},
     Name, Step,
@@ -15,8 +15,10 @@ const CERTAINLY_FRESH: Hours = WEEK - 48;
 pub(super) struct Shelved {
     decision: Decision,
     since: Hours,
-    /// Another order about its subject, or a roster, has taken effect.
+    signers: [Operator; 2],
+    /// Another order about its subject has taken effect, or a recovery.
     is_stale: bool,
+    has_old_roster: bool,
 }
 
 impl Model {
@@ -29,7 +31,14 @@ impl Model {
                 [Subject::Grants(_) | Subject::State(_) | Subject::Group]
             ) && !matches!(decision, Delete(_) | DeleteVersion(_) | CancelDeletion(_));
         if is_followed && decision.key() != Some(Name::Shop) && self.rivals(decision).is_empty() {
-            self.shelved.push(Shelved { decision, since: self.now, is_stale: false });
+            let (since, signers) = (self.now, self.signers(Some(decision)));
+            self.shelved.push(Shelved {
+                decision,
+                since,
+                signers,
+                is_stale: false,
+                has_old_roster: false,
+            });
         }
     }
 
@@ -42,6 +51,16 @@ impl Model {
         let file = self.shelved.iter().find(|file| file.decision == decision)?;
         if file.is_stale || file.since + WEEK < self.now {
             return Some(false);
+        }
+        if file.has_old_roster {
+            // A withdrawal outlives a roster while its signers are operators.
+            if self.withdrawn(decision).is_none() || !self.is_quorum(&file.signers) {
+                return Some(false);
+            }
+            // Of an order that also gives, only a part acts.
+            if matches!(decision, Grant(..)) || self.must_wait(decision) {
+                return None;
+            }
         }
         let is_calm = self.rivals(decision).is_empty()
             && !self.waiting.iter().any(|waiting| waiting.decision.is_roster());
@@ -65,7 +84,8 @@ impl Model {
         let (subjects, mut files) = (self.subjects(by), std::mem::take(&mut self.shelved));
         files.retain_mut(|file| {
             let is_rival = self.subjects(file.decision).iter().any(|s| subjects.contains(s));
-            file.is_stale |= is_in_effect && (is_rival || by.is_roster());
+            file.is_stale |= is_in_effect && is_rival;
+            file.has_old_roster |= is_in_effect && by.is_roster();
             file.is_stale || !is_rival
         });
         self.shelved = files;

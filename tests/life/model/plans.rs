@@ -32,6 +32,7 @@ impl Forecast {
             matches!(
                 decision,
                 Join(_)
+                    | Leave(_)
                     | Grant(..)
                     | AddCaller(..)
                     | Enable(_)
@@ -127,10 +128,8 @@ impl Model {
         }
         // A plan also takes a revoked issuer out of the group.
         let is_revoked = self.revoked.contains(&Party::Issuer) || file.revokes(Party::Issuer);
-        if is_revoked
-            && self.members.contains(&Party::Issuer)
-            && !self.rivals(Leave(Party::Issuer)).is_empty()
-        {
+        let drops_issuer = is_revoked && self.members.contains(&Party::Issuer);
+        if drops_issuer && !self.rivals(Leave(Party::Issuer)).is_empty() {
             return None;
         }
         let (mut plan, mut state, mut waits) = (Forecast::default(), self.expected(), false);
@@ -154,7 +153,11 @@ impl Model {
                 continue;
             }
             // What still waits has ended no rule yet.
-            let is_early = !self.waiting.is_empty() && !self.can_decide(decision);
+            let mut ends =
+                [(EndHybrid, Setting::HybridRule), (EndOwner, Setting::OwnerRule)].into_iter();
+            let awaits_rule = matches!(decision, Create(..) | StartRotation(_))
+                && ends.any(|(end, rule)| self.awaits(end) && file.wants(rule) == Some(false));
+            let is_early = awaits_rule || !self.waiting.is_empty() && !self.can_decide(decision);
             if is_early || state.is_blocked(decision, file) || !state.can_plan(decision) {
                 return None;
             }
@@ -172,6 +175,7 @@ impl Model {
         }
         waits |= !self.waiting.is_empty() && plan.decisions.iter().any(|d| self.must_wait(*d));
         plan.is_staged |= waits && plan.decisions.len() + plan.blocked.len() > 1;
+        plan.is_staged |= drops_issuer && self.must_wait(Leave(Party::Issuer));
         // A gain that awaits a proof comes after the plan's own cooling-off.
         let may_lack_proof = self.most_missing() > 1 || self.lacks_own_nodes();
         plan.is_staged |= may_lack_proof && plan.has_dependant() && plan.begins_cooling_off();
@@ -299,6 +303,12 @@ impl Model {
     pub(crate) fn take_plan(&mut self, plan: &Forecast, course: Course) {
         let is_finished = plan.is_staged || matches!(course, Course::Crash(_));
         for decision in &plan.decisions {
+            // A plan leaves a running schedule as it is, also one that has not followed its key.
+            if let StartRotation(name) = decision
+                && self.keys[name].rotation.is_some_and(|own| own.is_yearly && !own.is_stranded)
+            {
+                continue;
+            }
             self.decide(*decision, false);
             if is_finished && let Some(waiting) = self.waiting.pop() {
                 self.apply(waiting);
@@ -334,7 +344,10 @@ impl Model {
     /// Returns the cluster right after these decisions are submitted.
     pub(crate) fn immediately(&self, decisions: &[Decision]) -> Self {
         let mut after = self.clone();
-        decisions.iter().for_each(|decision| after.decide(*decision, false));
+        // A joiner does not wait for a key or mandate that the group loses first.
+        let (first, rest): (Vec<_>, Vec<_>) =
+            decisions.iter().partition(|d| matches!(d, EndMandate | Ungrant(_, Grantee::Group)));
+        first.into_iter().chain(rest).for_each(|decision: Decision| after.decide(decision, false));
         after
     }
 

@@ -45,7 +45,8 @@ impl Model {
                 key.deletion.is_none() && !is_void
             }),
             Source::LateDisks(choice) => {
-                let clashes = self.late_keys().any(|(name, _)| self.keys.contains_key(name));
+                let clashes =
+                    self.late_keys().any(|(name, _)| self.living().any(|(key, ..)| key == *name));
                 self.late_keys().next().is_some()
                     && self.before_loss.iter().all(|then| then.nodes.is_within(self.nodes))
                     && (choice == Choice::Older || clashes && self.living().next().is_some())
@@ -205,7 +206,6 @@ impl Model {
         };
         if !self.is_earlier_release {
             self.lost.extend(&recovery.losses | &self.unborn);
-            self.lost.retain(|name| !self.keys.contains_key(name));
         }
         // A copy without a seal may not prove that a deletion was due. Its key then returns disabled.
         if recovery.may_lack_seal && !self.is_whole() {
@@ -221,11 +221,20 @@ impl Model {
                 key.is_disabled |= key.deletion.take().is_some();
             }
         }
+        // The planner's home keeps a cancellation that is newer than the backup. Its key returns disabled.
+        for (gain, _) in self.later_gains.clone() {
+            if let Decision::CancelDeletion(name) = gain
+                && let Some(key) = self.keys.get_mut(&name)
+            {
+                key.is_disabled |= key.deletion.take().is_some();
+            }
+        }
         let is_mendable = matches!(source, Source::Disks(_)) && !recovery.losses.is_empty();
         self.before_loss = is_mendable.then(|| Rc::new(before));
         self.recovery = Some(recovery);
         self.expire();
         self.recover();
+        self.lost.retain(|name| !self.keys.contains_key(name));
     }
 
     pub(crate) fn births(&self) -> BTreeSet<usize> {
@@ -294,6 +303,7 @@ impl Model {
         for key in self.keys.values_mut() {
             key.is_disabled |= key.deletion.take().is_some();
             key.has_former_schedule |= key.rotation.is_some();
+            (key.announced, key.promised) = Default::default();
             (key.export, key.rotation, key.has_refreshes, key.frozen_at) = Default::default();
             (key.is_overruled, key.may_skip_numbers, key.is_deletion_agreed) = (true, true, false);
             if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {
