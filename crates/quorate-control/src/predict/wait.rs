@@ -10,7 +10,7 @@ use crate::{
 };
 use quorate_board::{
     Notice,
-    cooling::{Waits, can_give},
+    cooling::{Stage, Waits, can_give},
     widening::{is_weaker, loosens},
 };
 use quorate_recovery::{BackupOrder, Pause};
@@ -166,7 +166,10 @@ impl Snapshot {
 
     /// Returns those to whom the holders of some mandates can grant their keys.
     fn tenants(&self, is_concerned: impl Fn(&Mandate) -> bool) -> Vec<Grantee> {
-        let mandates = self.held_mandates().chain(self.cooling_mandates());
+        // A veto leaves a mandate on the board, and nodes go on counting it.
+        let vetoed = self.waiting.iter().flatten().filter(|waiting| waiting.stage == Stage::Vetoed);
+        let vetoed = vetoed.filter_map(|waiting| mandate(waiting.decision.as_ref()?));
+        let mandates = self.held_mandates().chain(self.cooling_mandates()).chain(vetoed);
         let tenants = mandates.filter(|mandate| is_concerned(mandate)).flat_map(|mandate| {
             [Some(mandate.holder.clone()), mandate.grant_within.clone().map(Grantee::Group)]
         });
@@ -182,10 +185,7 @@ impl Snapshot {
     }
 
     pub(crate) fn cooling_mandates(&self) -> impl Iterator<Item = &Mandate> {
-        self.cooling().filter_map(|decision| match &decision.value {
-            Content::Notice(Notice::Mandate(mandate)) => Some(mandate),
-            _ => None,
-        })
+        self.cooling().filter_map(mandate)
     }
 
     /// Returns whether a backup order names other custodians, or more keys, than the nodes took last.
@@ -199,5 +199,12 @@ impl Snapshot {
             old.generation == new.generation && covers(&old.coverage, &new.coverage)
         };
         new.generation.is_some() && !taken.any(|old| includes(&old.order))
+    }
+}
+
+fn mandate(decision: &Decision) -> Option<&Mandate> {
+    match &decision.value {
+        Content::Notice(Notice::Mandate(mandate)) => Some(mandate),
+        _ => None,
     }
 }

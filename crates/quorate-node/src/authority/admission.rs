@@ -188,7 +188,12 @@ pub(crate) fn refusal(local: &Local, order: &VerifiedOrder, admission: Admission
         (_, Err(error)) => return order_fault(&error),
         (_, Ok(())) => format!(
             "the order names roster version {named}, the newest known here is {newest}; make a \
-             new order"
+             new order{}",
+            if order.order().action.revises().is_some() {
+                ". What this one takes away may be in effect"
+            } else {
+                ""
+            }
         ),
     };
     Fault::new(FaultKind::FailedPrecondition, text)

@@ -4,12 +4,13 @@
 use super::Custody;
 use crate::{
     entropy,
-    lifecycle::states,
+    lifecycle::{due, states, target::Target},
     local::Local,
     records::{self, Read, RecordError, Scan, tag, version_key, versions_prefix},
     sync::lock,
 };
 use quorate_crypto::{SecretScalar, group::Group, possession};
+use quorate_recovery::is_hold_revision;
 use quorate_rpc::Fault;
 use quorate_store::{Store, StoreError, Tree};
 use quorate_types::{
@@ -156,7 +157,15 @@ fn prove(local: &Local, query: &ShareQuery, asked: &[ShareId]) -> Read<ShareRepo
 /// the first of them raises no alarm.
 fn is_deleted(local: &Local, id: &ShareId) -> Read<bool> {
     let state = states::held(&*local.store, &id.key)?.map(|order| order.state);
-    let times = state.map(|s| [s.deletion, s.version_deletions().get(&id.version).copied()]);
+    let target = Target::version(&id.key, id.version);
+    let of_version = match &state {
+        // A version that a recovery has brought back waits for another week.
+        Some(held) if is_hold_revision(held.revision) => {
+            due::scheduled(&*local.store, held, &target)?
+        }
+        other => other.as_ref().and_then(|state| target.stated(state)),
+    };
+    let times = state.map(|state| [state.deletion, of_version]);
     Ok(times.into_iter().flatten().flatten().any(|at| at <= local.now().wall)
         || states::is_destroyed(&*local.store, &id.key, id.version)?)
 }

@@ -203,7 +203,17 @@ fn in_force(
                 || adopted(&posting.notice).is_some()
         })
     });
-    lasting::in_force_by(cluster, &frames, now(), |end| plan.survey().has_passed(end) == Some(true))
+    // The rules of another key of the same name replace none of this key's.
+    let is_namesakes = |posting: &Posting| {
+        key_of(&posting.notice)
+            .is_some_and(|key| plan.survey().was_namesake(key, posting.roster_version))
+    };
+    let is_proven = |end: &Hash| plan.survey().has_passed(end) == Some(true);
+    let mut foreign = lasting::in_force_by(cluster, &frames, now(), is_proven);
+    foreign.retain(|posting| is_namesakes(posting.posting()));
+    frames
+        .retain(|frame| Posting::from_bytes(&frame.signed.0.body).is_ok_and(|p| !is_namesakes(&p)));
+    [lasting::in_force_by(cluster, &frames, now(), is_proven), foreign].concat()
 }
 
 /// Returns whether enough nodes have confirmed the notice, under the roster `since` or a later one.
