@@ -13,7 +13,13 @@ use quorate_board::{
 };
 use quorate_types::{
     Action, Hash, KeyGrant, Order, RequiredClaim, Roster, SetAccess, SetGroup, SetKeyState,
-    VerifiedOrder, authority::meet::effect, history::Topic,
+    VerifiedOrder,
+    authority::{
+        Lineage,
+        lineage::prefix,
+        meet::{effect, meet},
+    },
+    history::Topic,
 };
 
 impl Admin<'_> {
@@ -54,6 +60,16 @@ impl Admin<'_> {
 
 /// Returns the value that an order's signers saw. `history` has its subject's orders, oldest first.
 pub(super) fn value_before(order: &Order, history: &[VerifiedOrder]) -> Option<Action> {
+    // The withdrawals of other orders may have narrowed it, and the order may give those back.
+    let merges = Lineage::from_order(order).map(|lineage| lineage.merges).unwrap_or_default();
+    let merged = history.iter().filter(|other| merges.contains(&prefix(&other.hash())));
+    Some(
+        merged
+            .fold(base_value(order, history)?, |value, other| meet(&value, &other.order().action)),
+    )
+}
+
+fn base_value(order: &Order, history: &[VerifiedOrder]) -> Option<Action> {
     if order.predecessor != Hash::default() {
         let before = history.iter().find(|other| other.hash() == order.predecessor)?;
         return Some(before.order().action.clone());
