@@ -3,6 +3,7 @@
 # ruff: noqa: S603, S607
 
 import argparse
+import hashlib
 import json
 import os
 import re
@@ -26,11 +27,12 @@ PROGRAMS = {
     "crypto": ["crypto_units", "crypto"],
     "ceremony": ["ceremonies"],
     "types": ["types_units", "types", "orders"],
+    "board": ["lasting"],
+    "control": ["control"],
+    "node": ["node_units"],
 }
-# Schemes without mutants, and the first ECDSA engine, which takes seconds to pair.
-SKIPPED = re.compile(r"^(frost|voprf|vectors|sign|stream|envelope|answer|dealing|wycheproof)|::v1::")
-# Tests that need more CPU time are left out.
-SLOW_SECONDS = 4
+# Schemes without mutants.
+SKIPPED = re.compile(r"^(voprf|stream|envelope|answer|dealing)")
 
 
 @dataclass
@@ -52,17 +54,31 @@ class Test:
         return result.returncode == 0, sum(os.times()[2:4]) - before
 
 
-def copy_source(mutants: list[plant.Mutant]) -> None:
+def choose(mutants: list[plant.Mutant], areas: list[str]) -> dict[int, plant.Mutant]:
+    """An area is the start of names. With `=N` it is a sample, which edits hardly change."""
+    chosen: dict[int, plant.Mutant] = {}
+    for area in areas:
+        prefix, _, size = area.partition("=")
+        numbered = [entry for entry in enumerate(mutants) if entry[1].name.startswith(prefix)]
+        if not numbered:
+            sys.exit(f"no mutant's name begins with {prefix}")
+        numbered.sort(key=lambda entry: hashlib.sha256(entry[1].name.encode()).digest())
+        chosen |= numbered[: int(size or len(numbered))]
+        print(f"{area}: of {len(numbered)} mutants", flush=True)
+    return dict(sorted(chosen.items()))
+
+
+def copy_source(mutants: dict[int, plant.Mutant]) -> None:
     """Writes only what has changed, so that a new test compiles no library."""
     listed = subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True)
     files = {name: (ROOT / name).read_bytes() for name in listed.splitlines() if (ROOT / name).is_file()}
-    for name in {mutant.file for mutant in mutants}:
+    for name in {mutant.file for mutant in mutants.values()}:
         switch = "crate::mutant::on" if "quorate-crypto" in name else "quorate_crypto::mutant::on"
-        numbered = [(number, mutant) for number, mutant in enumerate(mutants) if mutant.file == name]
+        numbered = [(number, mutant) for number, mutant in mutants.items() if mutant.file == name]
         files[name] = plant.planted(files[name], numbered, switch).encode()
     files["crates/quorate-crypto/src/mutant.rs"] = files["tests/mutants/switch.rs"]
     files["crates/quorate-crypto/src/lib.rs"] += b"pub mod mutant;\n"
-    for crate in ("crypto", "types"):
+    for crate in ("crypto", "types", "node"):
         target = f'\n[[test]]\nname = "{crate}_units"\npath = "src/lib.rs"\n'
         files[f"crates/quorate-{crate}/Cargo.toml"] += target.encode()
     # As for the planted bugs: under another path, no artifact replaces a real one.
@@ -74,11 +90,22 @@ def copy_source(mutants: list[plant.Mutant]) -> None:
         if not path.exists() or path.read_bytes() != content:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
+    for name in (name for name in listed.splitlines() if (ROOT / name).is_dir()):
+        link = COPY / re.sub("^crates/", "mutated/", name)
+        if not link.is_symlink():
+            link.symlink_to((ROOT / name).readlink())
 
 
-def build(crates: list[str]) -> list[Test]:
+def build(crates: set[str]) -> list[Test]:
     programs = {program: crate for crate in crates for program in PROGRAMS[crate]}
-    command = ["cargo", "test", "--workspace", "--locked", "--no-run", f"--target-dir={ROOT / 'target'}"]
+    command = [
+        "cargo",
+        "test",
+        "--workspace",
+        "--locked",
+        "--no-run",
+        f"--target-dir={ROOT / 'target'}",
+    ]
     command += ["--message-format=json", *(f"--test={program}" for program in programs)]
     result = subprocess.run(command, cwd=COPY, stdout=subprocess.PIPE, text=True)
     tests = []
@@ -96,27 +123,43 @@ def build(crates: list[str]) -> list[Test]:
     return tests
 
 
-def reach(test: Test) -> tuple[float, list[int]]:
-    """Runs a test without mutants. Returns its seconds, and the mutants that it could notice."""
+def reach(test: Test, slow: int) -> tuple[float, list[int]] | None:
+    """Runs a test without mutants. If it passes, returns its seconds and the mutants that it could notice."""
     record = WORK / "reached"
     record.write_text("")
-    passes, seconds = test.run({"QUORATE_REACHED": str(record)}, SLOW_SECONDS)
-    if not passes:
-        print(f"left out, {'slow' if seconds > SLOW_SECONDS - 0.5 else 'FAILS'}: {test.name}", flush=True)
-    return seconds, [int(line) for line in record.read_text().split()] if passes else []
+    passes, seconds = test.run({"QUORATE_REACHED": str(record)}, slow)
+    if passes:
+        return seconds, [int(line) for line in record.read_text().split()]
+    is_slow = seconds > slow - 0.5
+    print(f"left out, {'slow' if is_slow else 'FAILS'}: {test.name}", flush=True)
+    return (seconds, []) if is_slow else None
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("crates", nargs="*", default=list(PROGRAMS), help="crypto, ceremony or types")
     parser.add_argument(
-        "--iterate", action="store_true", help="keep the last results, and run only new tests"
+        "areas",
+        nargs="*",
+        default=list(PROGRAMS),
+        help="as `node/access` or `control=200`",
+    )
+    parser.add_argument("--tests", default="", help="run only the tests that match this expression")
+    parser.add_argument(
+        "--slow",
+        type=int,
+        default=4,
+        help="leave out the tests that need more CPU time",
+    )
+    parser.add_argument(
+        "--iterate",
+        action="store_true",
+        help="keep the last results, and run only new tests",
     )
     parser.add_argument("--seconds", type=float, default=10, help="the most CPU time for one mutant")
     options = parser.parse_args()
 
-    mutants = plant.mutants(ROOT)
-    names = [mutant.name for mutant in mutants]
+    mutants = choose(plant.mutants(ROOT), options.areas)
+    names = [mutant.name for mutant in mutants.values()]
     saved = WORK / "results.json"
     state = {"mutants": names, "reach": {}, "caught": {}, "tried": {}}
     if options.iterate:
@@ -126,33 +169,38 @@ def main() -> int:
     else:
         shutil.rmtree(WORK, ignore_errors=True)
     copy_source(mutants)
-    tests = build(options.crates)
-    state["reach"] |= {test.name: reach(test) for test in tests if test.name not in state["reach"]}
+    saved.write_text(json.dumps(state))
+    tests = build({name.split("/")[0] for name in names})
+    tests = [test for test in tests if re.search(options.tests, test.name)]
+    for test in (test for test in tests if test.name not in state["reach"]):
+        if found := reach(test, options.slow):
+            state["reach"][test.name] = found
+    tests = [test for test in tests if test.name in state["reach"]]
     saved.write_text(json.dumps(state))
     tests.sort(key=lambda test: state["reach"][test.name][0])
 
     explained = set((ROOT / "tests/mutants/survivors.txt").read_text().splitlines())
-    chosen = [(n, m) for n, m in enumerate(mutants) if m.name.split("/")[0] in options.crates]
     missed = 0
-    for number, mutant in chosen:
+    for number, mutant in mutants.items():
         tried, spent = state["tried"].setdefault(str(number), []), 0.0
         for test in tests:
             if str(number) in state["caught"] or spent > options.seconds or mutant.name in explained:
                 break
             if number in state["reach"][test.name][1] and test.name not in tried:
-                passes, seconds = test.run({"QUORATE_MUTANT": str(number)}, 2 * SLOW_SECONDS)
+                passes, seconds = test.run({"QUORATE_MUTANT": str(number)}, 2 * options.slow)
                 tried.append(test.name)
                 spent += seconds
                 if not passes:
                     state["caught"][str(number)] = test.name
         if str(number) not in state["caught"] and mutant.name not in explained:
             missed += 1
-            print(f"{mutant.name}  (line {mutant.node.start_point.row + 1}, {len(tried)} tests)", flush=True)
+            print(
+                f"{mutant.name}  (line {mutant.node.start_point.row + 1}, {len(tried)} tests)",
+                flush=True,
+            )
     saved.write_text(json.dumps(state))
-    caught = sum(str(number) in state["caught"] for number, _ in chosen)
-    print(
-        f"{len(chosen)} mutants: {caught} caught, {len(chosen) - caught - missed} explained, {missed} missed"
-    )
+    caught = len(state["caught"])
+    print(f"{len(names)} mutants: {caught} caught, {len(names) - caught - missed} explained, {missed} missed")
     return 1 if missed else 0
 
 
