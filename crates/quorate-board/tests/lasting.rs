@@ -3,16 +3,17 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_board::{
-    Notice, Posting, SignedPosting,
+    Held, Notice, Posting, Sheet, SignedPosting, VerifiedPosting,
     cooling::{Rule, Veto},
     freeze::{Freeze, Target, Thaw},
     hybrid,
     lasting::{Lasting, in_force, unexpired},
     notice::Remark,
-    refresh,
+    owner, refresh,
 };
 use quorate_crypto::{IdentityKey, hash::Label};
-use quorate_types::{Cluster, Format, Hash, Millis, Signed};
+use quorate_types::{Cluster, Format, Hash, Millis, Signed, roster::MAX_NODES};
+use std::sync::Arc;
 
 /// The seeds of a quorum of the vector's operators.
 const QUORUM: &[u8] = &[101, 102];
@@ -105,7 +106,6 @@ fn frame_keeps_its_bytes() {
 
 #[test]
 fn recovery_keeps_own_nodes_with_their_owner() {
-    use quorate_board::owner;
     use quorate_types::{Part, Reader, Writer, owner::OwnerError};
     let cluster = cluster();
     let nodes = &cluster.roster().nodes;
@@ -140,4 +140,64 @@ fn recovery_keeps_own_nodes_with_their_owner() {
         format!("180001{}0004", hex::encode(nodes[0].identity.as_bytes()))
     );
     assert_eq!(Notice::read(&mut Reader::new(&bytes)), Ok(notice));
+}
+
+/// Returns a rule that names the first two of the four nodes.
+fn owner_rule(at: u64, threshold: u16, has_passed: bool) -> Lasting {
+    let own = cluster().roster().nodes[..2].iter().map(|node| node.identity).collect();
+    frame(at, Notice::OwnerRule(owner::Rule::new(own, threshold)), QUORUM, has_passed)
+}
+
+#[test]
+fn owner_rule_names_different_nodes_and_a_threshold() {
+    let cluster = cluster();
+    let is_valid = |own: &[_], threshold| {
+        let notice = Notice::OwnerRule(owner::Rule { own: own.to_vec(), threshold });
+        Posting::new(&cluster, Millis(1), 1, notice).check().is_ok()
+    };
+    let seeds = (0..=u8::MAX).take(MAX_NODES + 1);
+    let mut keys: Vec<_> = seeds.map(|seed| IdentityKey::from_seed(&[seed; 32]).public()).collect();
+    keys.sort_unstable();
+    for (count, threshold) in [(0, 0), (2, 2), (MAX_NODES, 2)] {
+        assert!(is_valid(&keys[..count], threshold), "{count} nodes, threshold {threshold}");
+    }
+    for (count, threshold) in [(0, 2), (1, 2), (2, 0), (2, 1), (MAX_NODES + 1, 2)] {
+        assert!(!is_valid(&keys[..count], threshold), "{count} nodes, threshold {threshold}");
+    }
+    assert!(!is_valid(&[keys[0], keys[0]], 2));
+    assert!(!is_valid(&[keys[1], keys[0]], 2));
+}
+
+#[test]
+fn owner_rule_after_an_end_binds_without_a_wait() {
+    let rule = owner_rule(2, 3, false);
+    for has_passed in [false, true] {
+        let end = frame(1, Notice::OwnerRule(owner::Rule::default()), QUORUM, has_passed);
+        assert_eq!(acting(&[&end, &rule]), [rule.signed.hash()], "{has_passed}");
+    }
+}
+
+#[test]
+fn owner_rule_binds_only_once_confirmed() {
+    let signed = owner_rule(1, 3, false).signed;
+    let posting = Arc::new(VerifiedPosting::verify(&cluster(), &signed).unwrap());
+    for confirmed in [None, Some(Millis(1))] {
+        let held = Held { posting: Arc::clone(&posting), arrived: Millis(1), confirmed };
+        let sheet = Sheet([(signed.hash(), held)].into());
+        assert_eq!(owner::in_force(&sheet, |_| false).is_some(), confirmed.is_some());
+    }
+}
+
+#[test]
+fn recovery_ignores_an_owner_rule_that_the_last_roster_breaks() {
+    let cluster = cluster();
+    let mut next = cluster.roster().clone();
+    next.version += 1;
+    let binds = |threshold| {
+        let frames = std::iter::once(owner_rule(1, threshold, true));
+        owner::check_recovery(&cluster, &next, frames).map(|own| own.is_some())
+    };
+    assert_eq!(binds(3), Ok(true));
+    // Two outside nodes are one too many for this threshold.
+    assert_eq!(binds(2), Ok(false));
 }

@@ -4,15 +4,19 @@ use crate::{
     requests::{self, Request, allows},
     world::{self, Rng, cases},
 };
-use quorate_board::{Notice, cooling};
+use quorate_board::{Notice, cooling, mandate::EndMandate};
 use quorate_control::{
     decision::{Content, Step},
-    diff::{Change, Party, Subject, diff},
+    diff::{Change, Direction, Party, Subject, diff},
     predict::predict,
     rows::{self, Row},
-    snapshot::Snapshot,
+    snapshot::{MandateState, Proposal, Snapshot},
 };
-use quorate_types::{Action, Grantee, KeyGrant, Millis, Required, SetAccess};
+use quorate_recovery::{BackupOrder, Generation};
+use quorate_types::{
+    Action, CreateKey, Grant, Grantee, Hash, KeyGrant, KeyVersion, Millis, Required, RotateKey,
+    SetAccess, SetGroup, mandate::Mandate,
+};
 use std::collections::HashMap;
 
 #[test]
@@ -189,4 +193,135 @@ fn bridge_is_marked_as_temporary() {
         "LOSES client c0, held only while this plan runs: k0",
     ];
     assert_eq!(shown(&cluster, &[bridge.into(), later.draft(nobody).into()]), expected);
+}
+
+fn directions(before: &Snapshot, after: &Snapshot) -> Vec<Direction> {
+    diff(before, after).iter().map(|change| change.direction).collect()
+}
+
+#[test]
+fn version_widens_and_waits_if_it_is_more_exposed() {
+    let (before, name) = (billing(), world::key_name(0));
+    let placed = |nodes: &[u16], t| world::creation(name.clone(), world::committee(nodes, t));
+    let mut exportable = placed(&[1, 2, 3], 2);
+    exportable.rights.exportable = true;
+    for (terms, direction) in [
+        (placed(&[1, 2, 3], 3), Some(Direction::Narrows)),
+        (placed(&[1, 2, 3, 4], 2), Some(Direction::Widens)),
+        (placed(&[1, 2, 4], 2), Some(Direction::Both)),
+        (exportable, Some(Direction::Widens)),
+        (CreateKey { first_number: 5000, ..placed(&[1, 2, 3], 2) }, None),
+        (CreateKey { first_number: 1 << 50, ..placed(&[1, 2, 3], 2) }, Some(Direction::Neither)),
+    ] {
+        let next = CreateKey { version: KeyVersion::new(2).unwrap(), ..terms.clone() };
+        let waits = before.wait(&before.draft(Action::CreateKey(next))) > 0;
+        assert_eq!(waits, direction.is_some_and(Direction::gives), "{terms:?}");
+        let mut after = before.clone();
+        let key = after.keys.as_mut().unwrap().get_mut(&name).unwrap();
+        key.versions.get_mut(&KeyVersion::FIRST).unwrap().terms = terms;
+        assert_eq!(directions(&before, &after), Vec::from_iter(direction));
+    }
+}
+
+#[test]
+fn later_backup_order_counts_and_widens_by_a_new_custodian() {
+    cases(1, |rng| {
+        let order = std::iter::repeat_with(|| world::backup(rng)).find(|b| b.generation.is_some());
+        let order = order.unwrap();
+        let cards = order.generation.as_ref().unwrap().custodians();
+        let ordered = |cluster: &Snapshot, revision: u64, custodians: usize, at: u64| {
+            let mut after = Snapshot { now: world::NOW.plus(at), ..cluster.clone() };
+            let end = world::NOW.plus(365 * Millis::DAY);
+            let generation =
+                Some(Generation::new(1, 2, cards[..custodians].to_vec(), end).unwrap());
+            let next = BackupOrder { revision, generation, ..order.clone() };
+            after.enact(&after.decide(Content::Backup(next)));
+            after
+        };
+        let before = ordered(&world::founded(), 2, 3, 1);
+        assert_eq!(directions(&before, &ordered(&before, 1, 4, 0)), []);
+        for (revision, at) in [(3, 0), (1, 2)] {
+            let after = ordered(&before, revision, 4, at);
+            assert_eq!(directions(&before, &after), [Direction::Widens]);
+            assert_eq!(directions(&after, &before), [Direction::Narrows]);
+        }
+    });
+}
+
+#[test]
+fn only_a_later_revision_replaces_ends_or_renews_a_mandate() {
+    cases(1, |rng| {
+        let (mut cluster, first) =
+            (world::founded(), Mandate { revision: 2, ..world::mandate(rng) });
+        cluster.enact(&cluster.decide(Content::Notice(Notice::Mandate(first.clone()))));
+        // Two of its three signers leave.
+        cluster.roster.operators[0].key = world::public(14);
+        cluster.roster.operators[1].key = world::public(15);
+        let revised = |revision| Notice::Mandate(Mandate { revision, ..first.clone() });
+        let end =
+            |revision| Notice::EndMandate(EndMandate { prefix: first.prefix.clone(), revision });
+        for (notice, state) in [
+            (revised(1), Some(MandateState::Unsigned)),
+            (revised(2), Some(MandateState::Unsigned)),
+            (end(1), Some(MandateState::Unsigned)),
+            (revised(3), Some(MandateState::InForce)),
+            (end(3), None),
+        ] {
+            cluster.enact(&cluster.decide(Content::Notice(notice)));
+            let held = cluster.mandates.as_ref().unwrap().get(&first.prefix);
+            assert_eq!(held.map(|held| cluster.mandate_state(held)), state);
+        }
+    });
+}
+
+#[test]
+fn waiting_order_and_its_signed_sequel_outlast_orders_about_other_subjects() {
+    let (mut cluster, mut later) = (billing(), billing());
+    let open = cluster.draft(granting(&[]));
+    cluster.submit(&open);
+    later.enact(&open);
+    let close = later.draft(granting(&[("app", "other")]));
+    later.enact(&close);
+    cluster.enact(&cluster.draft(Action::SetGroup(SetGroup::initial(world::group_name(0)))));
+    assert!(cluster.cooling().eq([&open]));
+    let steps = vec![open.into(), Step { awaits_effect: true, ..close.into() }];
+    let plan =
+        Proposal { id: Hash([1; 32]), steps, is_plan: true, is_signed: true, authors: vec![] };
+    cluster.proposals = Ok(vec![plan]);
+    assert_eq!(diff(&cluster.expected(), &later), []);
+}
+
+#[test]
+fn schedule_names_its_clients_and_runs_until_its_end() {
+    let (name, client, until) =
+        (world::key_name(0), world::client(9), world::NOW.plus(90 * Millis::DAY));
+    let mut create = world::creation(name.clone(), world::committee(&[1, 2, 3], 2));
+    create.version = KeyVersion::new(2).unwrap();
+    create.grants.push(Grant { client: client.client, name: client.name, expires_at: until });
+    for (times, now, is_running) in
+        [(0, world::NOW, false), (5, world::NOW, true), (5, until, false)]
+    {
+        let rotate =
+            RotateKey { create: create.clone(), from: world::NOW, every: 86_400, times, until };
+        let mut cluster = Snapshot { now, ..billing() };
+        cluster.enact(&cluster.draft(Action::RotateKey(rotate)));
+        assert_eq!(cluster.client(&client.client).is_some(), times > 0);
+        assert_eq!(cluster.running_rotation(cluster.key(&name).unwrap()).is_some(), is_running);
+    }
+}
+
+#[test]
+fn new_group_is_a_change_without_members() {
+    let (mut after, name) = (world::founded(), world::group_name(9));
+    after.enact(&after.draft(Action::SetGroup(SetGroup::initial(name.clone()))));
+    let subjects = diff(&world::founded(), &after).into_iter().map(|change| change.subject);
+    assert_eq!(Vec::from_iter(subjects), [Subject::Group(name)]);
+}
+
+#[test]
+fn part_that_was_not_requested_is_not_called_unread() {
+    use quorate_control::snapshot::Part;
+    let mut cluster = Snapshot::unobserved(world::empty().cluster, world::NOW);
+    world::forget(&mut cluster, Part::Keys);
+    assert!(cluster.unread().map(|(part, _)| part).eq([Part::Keys]));
 }

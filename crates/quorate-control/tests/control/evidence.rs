@@ -4,7 +4,9 @@ use crate::{
     requests::{self, Request, allows, covering},
     world::{self, NOW, Rng, cases},
 };
-use quorate_board::Section;
+use quorate_board::{
+    Held, Notice, Posting, Section, SignedPosting, VerifiedPosting, approvals, mandate,
+};
 use quorate_control::{
     assemble::{Inventory, Listed, Nodes, Postings, Reports, assemble},
     decision::Decision,
@@ -12,7 +14,8 @@ use quorate_control::{
     snapshot::{Doubt, Snapshot, Unknown},
 };
 use quorate_types::{
-    Action, Grantee, Hash, KeyVersion, Order, Reshare, Revised, RotateKey, authority::Link,
+    Action, Format, Grantee, Hash, KeyGrant, KeyVersion, Millis, Order, Reshare, Revised,
+    RotateKey, SetAccess, SetGroup, authority::Link,
 };
 
 #[test]
@@ -184,4 +187,94 @@ fn withheld_orders_and_unanswered_rules_are_unknown() {
     assert_eq!(seen.keys, Err(Unknown::Withheld));
     assert_eq!(seen.rules, Err(Unknown::TooFewNodes { answered: 2, nodes: 5 }));
     assert_eq!(seen.mandates, Err(Unknown::OutOfScope));
+}
+
+#[test]
+fn schedule_outlasts_a_later_move() {
+    let ([created, drain, _], name) = (drained(), world::key_name(0));
+    let mut create = world::creation(name.clone(), world::committee(&ALL, 3));
+    (create.version, create.first_number) = (KeyVersion::new(2).unwrap(), 1025);
+    let rotate = RotateKey { create, from: NOW, every: 60, times: 5, until: NOW.plus(600_000) };
+    let held = [created, world::empty().draft(Action::RotateKey(rotate)), drain];
+    let seen = observe(&reports(&held.map(|order| (order, ALL.to_vec())), &ALL));
+    assert!(seen.running_rotation(seen.key(&name).unwrap()).is_some());
+}
+
+#[test]
+fn silent_nodes_are_a_quorum_only_of_a_version_that_exists() {
+    let ([created, ..], name, second) =
+        (drained(), world::key_name(0), KeyVersion::new(2).unwrap());
+    let mut create = world::creation(name.clone(), world::committee(&[3, 4, 5], 2));
+    (create.version, create.first_number) = (second, 1025);
+    let order = world::empty().draft(Action::CreateKey(create)).order().unwrap().clone();
+    let rotated = Decision::from_order(Order { predecessor: created.stamp.order, ..order });
+    let mut reports = reports(&[created, rotated].map(|order| (order, vec![1, 2, 3])), &[1, 2, 3]);
+    assert!(observe(&reports).doubts.is_empty());
+    let inventory = reports.inventory.as_mut().unwrap().as_mut().unwrap();
+    inventory.versions.get_mut(&name).unwrap().insert(second, nodes(&[3]));
+    assert!(observe(&reports).doubts.contains(&Doubt::SilentQuorum(name)));
+}
+
+#[test]
+fn client_is_forgotten_only_with_a_replaced_list_of_grants() {
+    let group = |number| {
+        let members = vec![world::client(number)];
+        Action::SetGroup(SetGroup { members, ..SetGroup::initial(world::group_name(0)) })
+    };
+    let access = |number| {
+        let to = world::client(number);
+        let grants = vec![KeyGrant::new(Grantee::Client { client: to.client, name: to.name })];
+        Action::SetAccess(SetAccess { name: world::key_name(0), revision: 0, grants })
+    };
+    let create = world::creation(world::key_name(0), world::committee(&ALL, 3));
+    let mut cluster = world::empty();
+    let held =
+        [Action::CreateKey(create), group(0), group(1), access(2), access(3)].map(|action| {
+            let order = cluster.draft(action);
+            cluster.enact(&order);
+            (order, ALL.to_vec())
+        });
+    let known = Vec::from_iter(observe(&reports(&held, &ALL)).clients.unwrap().into_keys());
+    assert_eq!(known, [0, 1, 3].map(|number| world::client(number).client));
+}
+
+/// Returns whether a rule or a mandate is believed, and whether it is doubted, if so many of five
+/// nodes have confirmed it and so many state that it is in force.
+fn belief(notice: &Notice, confirming: usize, stating: usize) -> (bool, bool) {
+    let cluster = world::empty().cluster;
+    let signed = SignedPosting::unsigned(&Posting::new(&cluster, NOW, Millis::DAY, notice.clone()));
+    let (hash, posting) = (signed.hash(), VerifiedPosting::verify(&cluster, &signed).unwrap());
+    let annex = match notice {
+        Notice::Mandate(_) => {
+            mandate::InForce(vec![mandate::Used { posting: hash, keys: 0 }]).to_bytes()
+        }
+        _ => approvals::InForce(vec![hash]).to_bytes(),
+    };
+    let mut postings = Postings::default();
+    postings
+        .sheet
+        .0
+        .insert(hash, Held { posting: posting.into(), arrived: NOW, confirmed: Some(NOW) });
+    postings.confirmed.insert(hash, nodes(&ALL[..confirming]));
+    postings.annexes.extend(ALL.map(|at| (world::node(at), Vec::new())));
+    postings.annexes.extend(ALL[..stating].iter().map(|at| (world::node(*at), annex.clone())));
+    let board = [(notice.section(), Ok(postings))].into();
+    let seen = observe(&Reports { board, ..Reports::default() });
+    let believed = seen.approvals.iter().flatten().count() + seen.mandates.iter().flatten().count();
+    (believed == 1, seen.doubts.contains(&Doubt::Order(hash)))
+}
+
+#[test]
+fn posting_is_believed_of_most_nodes_and_doubted_if_a_quorum_may_differ() {
+    cases(1, |rng| {
+        let rule = Notice::ApprovalRule(world::approval(rng, &world::empty()));
+        let beliefs = [4, 3, 2, 1].map(|count| belief(&rule, count, count));
+        assert_eq!(beliefs, [(true, false), (true, true), (false, true), (false, false)]);
+        let mut terms = world::mandate(rng);
+        let beliefs = [3, 2, 1].map(|count| belief(&Notice::Mandate(terms.clone()), 5, count));
+        assert_eq!(beliefs, [(true, false), (false, true), (false, false)]);
+        // Nodes no longer state a mandate that has expired.
+        terms.until = Some(Millis(NOW.0 - 1));
+        assert_eq!(belief(&Notice::Mandate(terms), 5, 0), (true, false));
+    });
 }

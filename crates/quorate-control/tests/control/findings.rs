@@ -2,7 +2,9 @@
 
 mod cases;
 mod catalogue;
+mod dangers;
 mod reality;
+mod wording;
 
 use self::reality::Reality;
 use crate::world::{self, Rng, cases};

@@ -3,7 +3,9 @@
 mod files;
 mod incidents;
 mod mandates;
+mod mistakes;
 mod scenario;
+mod sequence;
 
 use self::scenario::{Scenario, applied, compare, decisions, proposal, run};
 use crate::{

@@ -5,10 +5,12 @@ use quorate_control::{
     decision::Step,
     predict::predict,
     replay::{Replay, Search},
+    snapshot::Snapshot,
 };
 use quorate_types::{
-    Action, Claims, Disabled, EncryptionContext, Grantee, Hash, HeadWithClaims, Issuer, KeyGrant,
-    KeyVersion, Operation, RequestHead, RequestId, SetAccess, SetGroup, SetKeyState,
+    Action, Claims, CreateKey, Disabled, EncryptionContext, Grant, Grantee, Hash, HeadWithClaims,
+    Issuer, KeyGrant, KeyVersion, Operation, RequestHead, RequestId, SetAccess, SetGroup,
+    SetKeyState,
 };
 
 fn group(longest: &[u32]) -> Action {
@@ -31,32 +33,36 @@ fn state(edit: impl FnOnce(&mut SetKeyState)) -> Action {
     Action::SetKeyState(state)
 }
 
-/// Returns the refused and the uncertain among one request, unless the change is not replayed.
-fn verdict(change: Action) -> Option<(u64, u64)> {
-    let (mut cluster, key) = (world::founded(), world::key_name(0));
-    let create = world::creation(key.clone(), world::committee(&[1, 2, 3, 4, 5], 3));
-    let grant = KeyGrant::new(Grantee::Group(world::group_name(0)));
-    let aliased = state(|state| state.aliases.push(world::key_name(1)));
-    for action in [Action::CreateKey(create), group(&[7200]), access(vec![grant]), aliased] {
-        cluster.enact(&cluster.draft(action));
-    }
+fn request(client: usize, operation: Operation) -> HeadWithClaims {
     let head = RequestHead {
         id: RequestId([0; 16]),
-        issued_at: cluster.now,
+        issued_at: world::founded().now,
         ttl: 1000,
-        client: world::client(0).client,
-        key,
+        client: world::client(client).client,
+        key: world::key_name(0),
         version: KeyVersion::FIRST,
-        operation: Operation::Decrypt,
+        operation,
         context: EncryptionContext::default(),
         reply_key: [0; 32],
         prove: false,
         item_count: 1,
         items_root: Hash::default(),
     };
+    HeadWithClaims { head, claims: Claims::default() }
+}
+
+/// Returns the refused and the uncertain among one request, unless the change is not replayed.
+fn verdict(change: Action) -> Option<(u64, u64)> {
+    let (mut cluster, key) = (world::founded(), world::key_name(0));
+    let create = world::creation(key, world::committee(&[1, 2, 3, 4, 5], 3));
+    let grant = KeyGrant::new(Grantee::Group(world::group_name(0)));
+    let aliased = state(|state| state.aliases.push(world::key_name(1)));
+    for action in [Action::CreateKey(create), group(&[7200]), access(vec![grant]), aliased] {
+        cluster.enact(&cluster.draft(action));
+    }
     let step = Step { decisions: vec![cluster.draft(change)], awaits_effect: false };
     let mut replay = Replay::new(&cluster, predict(&cluster, &[step]))?;
-    replay.add(&Search::All, &HeadWithClaims { head, claims: Claims::default() });
+    replay.add(&Search::All, &request(0, Operation::Decrypt));
     replay.counts.values().next().map(|count| (count.refused, count.uncertain))
 }
 
@@ -95,4 +101,68 @@ fn new_key_has_no_requests_to_replay() {
     };
     assert!(is_replayed(&created, vec![disable.clone()]));
     assert!(!is_replayed(&cluster, vec![create, disable]));
+}
+
+/// Returns a cluster whose key has two versions. Each is granted to one client, the first to `c0`.
+fn versions() -> Snapshot {
+    let mut cluster = world::founded();
+    for (version, client) in (1..).zip([0, 1].map(world::client)) {
+        let expires_at = Grant::endless(cluster.now);
+        let create = CreateKey {
+            version: KeyVersion::new(version).unwrap(),
+            grants: vec![Grant { client: client.client, name: client.name, expires_at }],
+            ..world::creation(world::key_name(0), world::committee(&[1, 2, 3, 4, 5], 3))
+        };
+        cluster.enact(&cluster.draft(Action::CreateKey(create)));
+    }
+    cluster
+}
+
+/// Returns whether a request is refused, only temporarily, or uncertain; `None` if it does not count.
+fn judged(mut replay: Replay, request: &HeadWithClaims) -> Option<[u64; 3]> {
+    replay.add(&Search::All, request);
+    replay.counts.values().next().map(|count| [count.refused, count.temporarily, count.uncertain])
+}
+
+#[test]
+fn granted_request_is_refused_during_or_after_the_wait() {
+    let cluster = versions();
+    let disable = cluster.draft(state(|state| state.disabled = Disabled::All));
+    let prediction = predict(&cluster, &[disable.into()]);
+    let (mut early, mut late) = (prediction.clone(), prediction.clone());
+    (early.finally, late.immediately) = (cluster.clone(), cluster.clone());
+    for (prediction, counts) in [(prediction, [1, 0, 0]), (early, [1, 1, 0]), (late, [1, 0, 0])] {
+        let replay = Replay::new(&cluster, prediction).unwrap();
+        assert_eq!(judged(replay.clone(), &request(0, Operation::Decrypt)), Some(counts));
+        assert_eq!(judged(replay, &request(1, Operation::Decrypt)), None, "it has only version 2");
+    }
+}
+
+#[test]
+fn permission_to_sign_covers_digests_unless_a_grant_names_them() {
+    let granting = |operations: Vec<Operation>| {
+        let client = world::client(0);
+        let to = Grantee::Client { client: client.client, name: client.name };
+        access(vec![KeyGrant { operations, ..KeyGrant::new(to) }])
+    };
+    for (operations, refused) in [(vec![], 0), (vec![Operation::SignDigest], 1)] {
+        let mut cluster = versions();
+        cluster.enact(&cluster.draft(granting(operations)));
+        let steps = [Step::from(cluster.draft(granting(vec![Operation::Sign])))];
+        let replay = Replay::new(&cluster, predict(&cluster, &steps)).unwrap();
+        assert_eq!(judged(replay, &request(0, Operation::SignDigest)), Some([refused, 0, 0]));
+    }
+}
+
+#[test]
+fn more_than_four_subjects_share_one_search() {
+    let cluster = world::founded();
+    let searches = |count: usize| {
+        let revocations =
+            (0..count).map(|at| Action::RevokeClient { client: world::client(at).client });
+        let steps = Vec::from_iter(revocations.map(|action| Step::from(cluster.draft(action))));
+        Replay::new(&cluster, predict(&cluster, &steps)).unwrap().searches()
+    };
+    assert_eq!(searches(4), [0, 1, 2, 3].map(|at| Search::Client(world::client(at).client)));
+    assert_eq!(searches(5), [Search::All]);
 }

@@ -149,6 +149,16 @@ fn all_cheaters_are_named_and_no_other() {
     }
 }
 
+/// Under too low a threshold each share is valid, and their sum is no signature.
+#[test]
+fn valid_shares_without_a_signature_blame_nobody() {
+    let threshold = Threshold::new(2, 3).unwrap();
+    let shared = Shared { threshold, ..Shared::of(3, &[1, 2, 3]) };
+    let (nonces, set) = shared.set(b"m", &[1, 2]);
+    let refused = aggregate(&set, &shared.shares(nonces, &set), threshold, &shared.commitments);
+    assert_eq!(refused, Err(AggregateError::Invalid));
+}
+
 /// One signer sends no scalar, and another adds the missing share to its own.
 #[test]
 fn malformed_share_and_its_accomplice_are_named() {
@@ -172,6 +182,7 @@ fn signature_needs_exactly_its_sets_shares() {
     for wrong in [
         vec![shares[0]],
         vec![shares[0], shares[0]],
+        vec![shares[0], shares[1], shares[1]],
         vec![shares[0], stranger],
         vec![shares[0], shares[1], stranger],
         vec![],
@@ -208,6 +219,7 @@ fn bad_commitments_and_public_keys_are_refused() {
             assert_eq!(NonceCommitments::from_bytes(&bytes), Err(CommitmentsFault), "{point:02x?}");
         }
         assert!(matches!(verify(&point, b"m", &signature), Err(VerifyError::Key(_))));
+        assert!(matches!(StreamVerifier::new(&point, &signature), Err(VerifyError::Key(_))));
     }
     let identity = verify(&EIGHT_TORSION[0].compress().0, b"m", &signature);
     assert_eq!(identity, Err(VerifyError::Key(DecodeError::Identity)));
@@ -252,6 +264,7 @@ fn malleable_signatures_are_refused() {
         let mut small = good;
         small[..32].copy_from_slice(&torsion.compress().0);
         assert_eq!(verify(&key, b"m", &small), Err(VerifyError::Mismatch));
+        assert_eq!(StreamVerifier::new(&key, &small).err(), Some(VerifyError::Mismatch));
     }
 }
 
@@ -340,4 +353,11 @@ fn zero_share_is_named_and_blocks_nobody() {
     let shares = [(index(1), sign(pair, &set, &shared.key(1)).unwrap()), (index(3), [7; 32])];
     let refused = public.aggregate(&set, &shares).unwrap_err();
     assert_eq!(refused, AggregateError::Cheaters(vec![index(3)]));
+    // It is also named for `d + ρ·e`, which anybody can compute without a share.
+    let read = |bytes: Vec<u8>| Scalar::from_canonical_bytes(bytes.try_into().unwrap()).unwrap();
+    let (factors, _) = set.bind(shared.key(1).package().verifying_key()).unwrap();
+    let rho = read(factors.get(&border::identifier(index(3)).unwrap()).unwrap().serialize());
+    let own = nonces[0].1.expose();
+    let z = read(own.hiding().serialize()) + rho * read(own.binding().serialize());
+    assert_eq!(public.aggregate(&set, &[shares[0], (index(3), z.to_bytes())]), Err(refused));
 }

@@ -107,6 +107,13 @@ mod tests {
     impl TryCryptoRng for Sevens {}
 
     #[test]
+    fn earlier_interface_fills_from_the_generator() {
+        let mut bytes = [0; 8];
+        rand_core_06::RngCore::try_fill_bytes(&mut Rng06(&mut Sevens), &mut bytes).unwrap();
+        assert_eq!(bytes, [7; 8]);
+    }
+
+    #[test]
     fn hedging_hashes_unique_data_and_a_counter() {
         let mut bytes = [0; 80];
         hedged(b"unique", &mut Sevens).fill_bytes(&mut bytes);

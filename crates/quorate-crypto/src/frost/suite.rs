@@ -223,6 +223,13 @@ mod tests {
     }
 
     #[test]
+    fn zero_has_no_inverse_and_the_identity_no_encoding() {
+        assert_eq!(<Suite as Field>::invert(&Scalar::ZERO), Err(FieldError::InvalidZeroScalar));
+        let identity = <Suite as Group>::identity();
+        assert_eq!(<Suite as Group>::serialize(&identity), Err(GroupError::InvalidIdentityElement));
+    }
+
+    #[test]
     fn signature_shares_are_those_of_frost_ed25519() {
         let (shared, message) = (Shared::of(3, &[1, 2, 5, 9, 300]), b"message");
         for who in [&[1, 2, 5][..], &[2, 9, 300], &[1, 2, 5, 9, 300]] {

@@ -2,15 +2,22 @@
 
 use super::fixture::*;
 use crate::{
-    access::usage,
+    access::{authenticate, covers, groups, usage},
     clock::Clock,
     keys::outlook,
+    lifecycle::states,
     orders::{self, Applied},
+    records::{tag, tagged},
     requests::Reply,
     views,
 };
 use quorate_rpc::{Fault, FaultKind, v1::ListKeysRequest};
-use quorate_types::*;
+use quorate_store::{Batch, Store, Tree};
+use quorate_types::{
+    authority::{Effect, Lineage},
+    signing::NonceOrder,
+    *,
+};
 use std::sync::{Arc, atomic::Ordering};
 
 const MINUTE: u64 = 60_000;
@@ -108,6 +115,11 @@ fn the_newest_access_order_holds_alone() {
     assert_eq!(refused(&world, &ask(&world, 50)), RefusalReason::NotGranted);
     let again = access(&world, 2, vec![KeyGrant::to(client(51))]);
     assert_eq!(again, Ok(Applied::Before));
+    // The same change, signed once more, is no further order.
+    let logged = world.nodes[0].logged_orders();
+    world.clock.pass(1);
+    assert_eq!(access(&world, 2, vec![KeyGrant::to(client(51))]), Ok(Applied::Before));
+    assert_eq!(world.nodes[0].logged_orders(), logged);
     for revision in [1, 2] {
         let fault = access(&world, revision, vec![KeyGrant::to(client(50))]).unwrap_err();
         assert_eq!(fault.kind, FaultKind::AlreadyExists);
@@ -116,6 +128,70 @@ fn the_newest_access_order_holds_alone() {
     world.restart(0, LIMITS);
     assert!(answered(&world, &ask(&world, 51)));
     assert_eq!(refused(&world, &ask(&world, 50)), RefusalReason::NotGranted);
+}
+
+#[test]
+fn a_destroyed_key_gets_no_grants() {
+    let world = World::with_key();
+    let name: KeyName = KEY.parse().unwrap();
+    let at = Millis(START + 7 * Millis::DAY);
+    let state =
+        SetKeyState { revision: 1, deletion: Some(at), ..SetKeyState::initial(name.clone()) };
+    let mut order = world.order(Action::SetKeyState(state), Hash::default());
+    order.expires_at = Millis(START + 30 * Millis::DAY);
+    let order = world.signed(order, &[101, 102]);
+    orders::submit(&world.nodes[0].core.orders, &order.to_bytes()).unwrap();
+    world.clock.jump_to(at.0);
+    world.destroy(0).unwrap();
+    assert_eq!(access(&world, 1, vec![KeyGrant::new(client(51))]), Err(states::gone(&name)));
+}
+
+#[test]
+fn permission_to_sign_covers_digests_only_with_a_layer() {
+    let mut head = World::empty().ask_for(vec![vec![0]]).head;
+    let grant = KeyGrant { operations: vec![Operation::Sign], ..KeyGrant::new(client(50)) };
+    for (operation, has_layer, is_covered) in [
+        (Operation::SignDigest, true, true),
+        (Operation::SignDigest, false, false),
+        (Operation::Decrypt, true, false),
+    ] {
+        head.operation = operation;
+        let covered = covers(&grant, &head, &Claims::new(), has_layer, Millis(START));
+        assert_eq!(covered.is_ok(), is_covered, "{operation:?}, {has_layer}");
+    }
+}
+
+#[test]
+fn only_decrypting_and_wrapping_take_a_divisor() {
+    let world = World::empty();
+    let mut ask = world.ask_for(vec![vec![0]]);
+    for (operation, divisor) in [
+        (Operation::Decrypt, 48),
+        (Operation::Wrap, 48),
+        (Operation::Derive, 1),
+        (Operation::Sign, 1),
+    ] {
+        ask.head.operation = operation;
+        let sent = ask.incoming();
+        let request = authenticate(&world.nodes[0].core.local, &sent.head, &sent.signature, 48);
+        assert_eq!(request.unwrap().divisor.get(), divisor, "{operation:?}");
+    }
+}
+
+#[test]
+fn rules_of_a_forked_group_bind_only_its_members() {
+    let world = World::empty();
+    let (core, name) = (&world.nodes[0].core, "web".parse::<GroupName>().unwrap());
+    group(&world, 1, |_| {});
+    // Another order of the same revision empties the group.
+    let empty = Action::SetGroup(SetGroup { revision: 1, ..SetGroup::initial(name.clone()) });
+    let effect = Effect { withdraws: true, ..Effect::default() };
+    let nonce = Lineage { effect, merges: Vec::new() }.to_nonce([0; 6]);
+    let fork = world.signed(Order { nonce, ..world.order(empty, Hash::default()) }, &[101, 102]);
+    orders::submit(&core.orders, &fork.to_bytes()).unwrap_err();
+    assert!(!core.access.groups.has(&name, &public(52)));
+    let binds = |n: u8| groups::binds(&core.access, &name, &public(n), &[]).unwrap();
+    assert_eq!([52, 51].map(binds), [true, false]);
 }
 
 #[test]
@@ -150,12 +226,27 @@ fn an_issuers_word_lets_a_machine_in() {
         all.filter(|e| e.event == Event::Vouched { statement: said.clone() }).count()
     };
     assert!(answered(&world, &with(&world, 53)) && answered(&world, &with(&world, 53)));
+    assert!(answered(&world, &minted(&world, 55)) && answered(&world, &with(&world, 53)));
     assert_eq!(logged(&world), 1, "once, before its first use");
     world.restart(0, LIMITS);
     world.clock.pass(Millis::DAY);
     assert!(answered(&world, &with(&world, 53)));
     world.clock.pass(1);
     assert_eq!(refused(&world, &with(&world, 53)), RefusalReason::UnknownClient);
+}
+
+#[test]
+fn a_statement_needs_its_issuers_signature() {
+    let world = World::with_key();
+    access(&world, 1, vec![KeyGrant::new(web())]).unwrap();
+    group(&world, 1, |_| {});
+    let membership = SignedMembership::from_bytes(&statement(&world, 53)).unwrap().membership;
+    let foreign = SignedMembership::sign(membership, &Fingerprint([9; 32]), &key(61));
+    let request = Ask { statements: vec![foreign.to_bytes()], ..ask(&world, 53) };
+    assert_eq!(refused(&world, &request), RefusalReason::UnknownClient);
+    // A valid statement that the node remembers stands for no other.
+    assert!(answered(&world, &minted(&world, 53)));
+    assert_eq!(refused(&world, &request.again(1)), RefusalReason::UnknownClient);
 }
 
 #[test]
@@ -376,6 +467,88 @@ fn a_crash_frees_nothing_of_unknown_members() {
     assert!(answered(&world, &minted(&world, 53)));
     world.restart(0, LIMITS);
     assert_eq!(refused(&world, &minted(&world, 54)), RefusalReason::Busy);
+}
+
+#[test]
+fn nonces_count_towards_no_limit() {
+    let world = World::empty();
+    let record = world.give_birth(&world.create_to(Purpose::Sign, 2, KEY, 1, Hash::default()));
+    access(&world, 1, vec![per_day(client(50), 1)]).unwrap();
+    let order = NonceOrder { epoch: record.certificate.public.epoch, count: 1 };
+    for _ in 0..2 {
+        let mut draw = world.ask_for(vec![order.to_bytes()]);
+        draw.head.operation = Operation::SignCommit;
+        assert!(answered(&world, &draw));
+    }
+}
+
+/// Returns a world in which client 50 may use one item a day.
+fn limited_world() -> World {
+    let world = World::with_key();
+    access(&world, 1, vec![per_day(client(50), 1)]).unwrap();
+    world
+}
+
+#[test]
+fn stored_counts_cover_the_log_before_it_is_trimmed() {
+    let world = limited_world();
+    let (store, core) = (&world.nodes[0].store, &world.nodes[0].core);
+    let cover = |end: u64| usage::cover(&core.access, end).unwrap();
+    let commits = || store.commits.load(Ordering::SeqCst);
+    let marked = store.audit_head().0;
+    assert_eq!(cover(marked), marked);
+    // A refusal lengthens the log, and changes no count.
+    assert_eq!(refused(&world, &ask(&world, 51)), RefusalReason::NotGranted);
+    let (length, before) = (store.audit_head().0, commits());
+    assert!(length > marked);
+    usage::save(&core.access).unwrap();
+    assert_eq!((cover(marked), commits()), (marked, before), "nothing needs a write yet");
+
+    store.refuse_commit.store(true, Ordering::SeqCst);
+    assert_eq!(cover(length), marked, "a start still needs the later entries");
+    store.refuse_commit.store(false, Ordering::SeqCst);
+    assert_eq!(cover(length), length);
+    let before = commits();
+    assert_eq!((cover(length + 1), commits()), (length, before), "all is covered already");
+}
+
+#[test]
+fn a_count_that_was_not_stored_is_read_from_the_log() {
+    let mut world = limited_world();
+    assert!(answered(&world, &ask(&world, 50)));
+    // Only the next commit fails, since the number of commits then wraps to zero.
+    let store = &world.nodes[0].store;
+    store.commits.store(usize::MAX, Ordering::SeqCst);
+    store.most_commits.store(1, Ordering::SeqCst);
+    usage::save(&world.nodes[0].core.access).unwrap_err();
+    store.most_commits.store(0, Ordering::SeqCst);
+    world.restart(0, LIMITS);
+    assert_eq!(refused(&world, &ask(&world, 50)), RefusalReason::Busy);
+}
+
+#[test]
+fn a_start_deletes_old_counts_and_reports_damaged_ones() {
+    let world = limited_world();
+    let (store, core) = (&world.nodes[0].store, &world.nodes[0].core);
+    let put = |keys: usize, count: &[u8]| {
+        let place = |n: usize| tagged(tag::GROUP_USAGE, format!("k{n}\0web\0").as_bytes());
+        let add = |batch: Batch, n: usize| batch.put(Tree::Orders, place(n), count.to_vec());
+        store.commit((0..keys).fold(Batch::new(), add)).unwrap();
+    };
+    let of_1970 = [&b"QUSD\0\x01"[..], &[0; 24][..]].concat();
+    // A part of a page, and a full one.
+    for keys in [2, 2048] {
+        put(keys, &of_1970);
+        store.refuse_commit.store(true, Ordering::SeqCst);
+        assert_eq!(usage::load(&core.access).unwrap_err().kind, FaultKind::Unavailable);
+        store.refuse_commit.store(false, Ordering::SeqCst);
+        let before = store.commits.load(Ordering::SeqCst);
+        usage::load(&core.access).unwrap();
+        assert_eq!(store.commits.load(Ordering::SeqCst), before + 1);
+        assert!(store.scan(Tree::Orders, &[tag::GROUP_USAGE], None, 1).unwrap().is_empty());
+    }
+    put(1, &of_1970[..10]);
+    assert_eq!(usage::load(&core.access).unwrap_err().kind, FaultKind::DataLoss);
 }
 
 #[test]

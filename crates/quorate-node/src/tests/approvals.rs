@@ -185,6 +185,21 @@ fn use_needs_enough_approvers_beside_its_requester() {
 }
 
 #[test]
+fn signature_does_not_count_for_a_namesake() {
+    let world = World::with_key();
+    order(&world, rule(KEY, 1, &[51]));
+    let mut namesake = rule(KEY, 1, &[51]);
+    namesake.approvers[0].key = public(52);
+    order(&world, namesake);
+    let ask = world.ask();
+    let asked = Use { approvers: [51, 52].map(public).to_vec(), ..describe(&world, &ask) };
+    let (asked, ask) = approved(&world, &ask, asked, &[51]);
+    assert_eq!(defect(&world, 0, &ask), Some(Pending));
+    everywhere(&world, &asked, &[52]);
+    assert_eq!(defect(&world, 0, &ask.again(1)), None);
+}
+
+#[test]
 fn approvers_who_have_left_do_not_count() {
     let world = guarded();
     let ask = world.ask();
@@ -277,6 +292,10 @@ fn approval_signs_once_whatever_the_nonces() {
         request(Operation::Sign, item.to_bytes())
     };
     assert_eq!(defect(&world, 0, &to_sign(b"v1")), Some(Unasked));
+    // Nonces need no approval, but the log takes no false claim with them.
+    let mut commit = request(Operation::SignCommit, NonceOrder { epoch, count: 1 }.to_bytes());
+    commit.claims = Claims::from_pairs([(CLAIM_APPROVERS, name(101))]).unwrap();
+    assert_eq!(defect(&world, 0, &commit), Some(Unasked));
     let (asked, ask) =
         approved(&world, &to_sign(b"v1"), describe(&world, &to_sign(b"v1")), &[101, 51]);
     assert_eq!(defect(&world, 0, &claiming(&to_sign(b"v2"), &asked, &[101, 51])), Some(Different));
@@ -335,6 +354,13 @@ fn others_need_no_approval_and_claim_none() {
     let ask = world.ask();
     let unposted = draft(&world, Notice::Use(describe(&world, &ask)), LIFE);
     assert_eq!(defect(&world, 0, &claiming(&ask, &unposted, &[101])), Some(Expired));
+    order(&world, rule("other", 1, &[101]));
+    for (claim, value, expected) in
+        [(CLAIM_USE, unposted.hash().to_string(), Expired), (CLAIM_APPROVERS, name(101), Unasked)]
+    {
+        let half = Ask { claims: Claims::from_pairs([(claim, value)]).unwrap(), ..world.ask() };
+        assert_eq!(defect(&world, 0, &half), Some(expected), "{claim}");
+    }
     let grantee = Some(Grantee::Client { client: public(51), name: "other".parse().unwrap() });
     order(&world, Rule { grantee, ..rule(KEY, 1, &[101]) });
     assert_eq!(defect(&world, 0, &ask), None);

@@ -12,6 +12,7 @@ use super::{
     fixture::*,
 };
 use crate::{
+    access::announced::Announced,
     authority::{answers::holds, widening},
     ceremonies,
     clock::Clock,
@@ -427,4 +428,38 @@ fn order_that_would_expire_is_not_announced() {
     let fault =
         announce(&world, 0, Announcement::Order(world.signed(brief, &THIEVES))).unwrap_err();
     assert!(fault.message.contains("--order-days 2"), "{fault}");
+}
+
+#[test]
+fn announced_order_counts_while_it_can_take_effect() {
+    for is_roster_replaced in [false, true] {
+        let world = ruled();
+        let grants = vec![KeyGrant::new(Grantee::Group("staff".parse().unwrap()))];
+        let grant = SetAccess { name: KEY.parse().unwrap(), revision: 1, grants };
+        for action in [Action::SetAccess(grant), group("staff", 1, &[51])] {
+            let for_a_day = world.signed(world.order(action, Hash::default()), &THIEVES);
+            announce(&world, 0, Announcement::Order(for_a_day)).unwrap();
+        }
+        let local = &*world.nodes[0].core.local;
+        let announced = Announced::new(&local.sheet(quorate_board::Section::Waiting).unwrap());
+        let revisions = |name: &str, applied: u64| {
+            announced.groups(local, &name.parse().unwrap(), applied).len()
+        };
+        assert_eq!(
+            [revisions("staff", 0), revisions("staff", 1), revisions("other", 0)],
+            [1, 0, 0]
+        );
+        if is_roster_replaced {
+            let (chain, _) = roster_with(&world, |next| next.quorum = 3);
+            announce(&world, 0, Announcement::Rosters(chain.clone())).unwrap();
+            world.clock.pass(WAIT);
+            put_roster(&world, 0, &chain).unwrap();
+            assert_eq!(revisions("staff", 0), 0);
+        } else {
+            world.clock.jump_to(START + Millis::DAY);
+            assert_eq!([announced.grants(local).len(), revisions("staff", 0)], [1, 1]);
+            world.clock.pass(1);
+            assert_eq!([announced.grants(local).len(), revisions("staff", 0)], [0, 0]);
+        }
+    }
 }

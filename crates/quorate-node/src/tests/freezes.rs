@@ -4,14 +4,21 @@ use super::{
     board::{HOUR, draft, freeze, post, replace_operators},
     fixture::*,
 };
-use crate::{access::freezes, requests::Reply};
+use crate::{access::freezes, orders::rosters, requests::Reply, setup::init::CARD};
 use quorate_board::{
     Notice, Posting,
     freeze::{OwnFreeze, Target, Thaw},
     notice::Remark,
+    renewal,
+    sequel::Sequel,
 };
+use quorate_crypto::hash::Label;
 use quorate_types::*;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use std::{
+    fs,
+    time::{Duration, UNIX_EPOCH},
+};
 
 /// Returns the first node's signed reason for refusing a use, or `None` if it answers.
 fn refusal(world: &World) -> Option<String> {
@@ -128,6 +135,84 @@ fn no_quorum_lifts_the_administrators_freeze() {
     assert!(freezes::check_dealing(access, &name).is_ok());
     freezes::await_confirmation(access);
     assert!(freezes::check_dealing(access, &name).is_err(), "a recovery is not confirmed");
+    let lifts = vec![world.cluster.roster_hash()];
+    give(&world, Notice::Thaw(Thaw { lifts, bars: None, by_quorum: true }), HOUR, &[101, 102]);
+    assert!(freezes::check_dealing(access, &name).is_ok(), "a quorum has confirmed it");
+}
+
+#[test]
+fn administrators_freeze_stops_its_target_for_a_time() {
+    let world = World::with_key();
+    let access = &world.nodes[0].core.access;
+    for (target, stops) in [
+        (Target::Key("other".parse().unwrap()), false),
+        (Target::Client(public(51)), false),
+        (Target::Client(public(50)), true),
+    ] {
+        let (by, reason) = (Remark::new("ada").unwrap(), Remark::new("why").unwrap());
+        let (since, until) = (Millis(START), Some(Millis(START + HOUR)));
+        let own = vec![OwnFreeze { target, since, until, by, reason }];
+        assert!(access.freezes.set_own(own.clone()));
+        assert!(!access.freezes.set_own(own.clone()), "nothing has changed");
+        assert_eq!(refusal(&world).is_some(), stops);
+        assert_eq!(freezes::unposted(access).unwrap().0, own);
+    }
+    world.clock.pass(HOUR + 1);
+    assert!(freezes::unposted(access).unwrap().0.is_empty());
+}
+
+#[test]
+fn halt_covers_its_node_and_a_declared_renewal() {
+    let world = World::empty();
+    let core = &world.nodes[0].core;
+    let is_halted = |members: &[(u16, u8)]| {
+        let members = members.iter().map(|(index, n)| Member {
+            index: NodeIndex::new(*index).unwrap(),
+            identity: public(*n),
+        });
+        let committee = Committee::new(members.collect(), 2).unwrap();
+        freezes::check_receivers(&core.access, &committee).is_err()
+    };
+    let (others, renewed) = ([(1, 1), (2, 2)], [(1, 1), (2, 2), (3, 13)]);
+    give(&world, freeze(Target::Dealings(public(3)), "disk copied"), HOUR, &[101]);
+    assert!(is_halted(&[(1, 1), (2, 2), (3, 3)]) && !is_halted(&others));
+
+    let mut next = world.cluster.roster().clone();
+    (next.version, next.previous) = (2, world.cluster.roster_hash());
+    next.nodes[2].identity = public(13);
+    let (mut signed, fingerprint) =
+        (Signed::unsigned(next.to_bytes()), world.cluster.fingerprint());
+    [101, 102].iter().for_each(|n| signed.sign(&key(*n), Label::SIG_ROSTER, fingerprint));
+    rosters::put(&core.orders, &[SignedRoster(signed).to_bytes()]).unwrap();
+    assert!(!is_halted(&renewed), "a replacement is another machine");
+
+    let cluster = core.local.cluster();
+    let hash = cluster.roster_hash();
+    let sequel = Notice::Sequel(Sequel { roster: hash, papers: vec![renewal::declaration(hash)] });
+    post(core, &Posting::new(&cluster, Millis(START), HOUR, sequel), &[102]).unwrap();
+    assert!(is_halted(&renewed) && !is_halted(&others));
+}
+
+#[test]
+fn halted_node_names_the_next_identity_that_its_disk_had() {
+    let (world, home) = (World::empty(), tempfile::tempdir().unwrap());
+    let core = &world.nodes[0].core;
+    let card =
+        NodeCard::sign(NodeEntry { identity: public(11), ..core.local.me.clone() }, &key(11));
+    let next = home.path().join("next");
+    fs::create_dir(&next).unwrap();
+    fs::write(next.join(CARD), armor::write(armor::Title::NODE, &card)).unwrap();
+    let made = UNIX_EPOCH + Duration::from_millis(START + HOUR);
+    fs::File::open(next.join(CARD)).unwrap().set_modified(made).unwrap();
+    core.access.freezes.home.set(home.path().to_owned()).unwrap();
+    let halt = |node: u8| -> Vec<Target> {
+        give(&world, freeze(Target::Dealings(public(node)), "disk copied"), 24 * HOUR, &[101]);
+        freezes::unposted(&core.access).unwrap().0.into_iter().map(|own| own.target).collect()
+    };
+    assert!(halt(1).is_empty(), "the identity was made after the halt");
+    world.clock.pass(HOUR);
+    assert!(halt(2).is_empty(), "this halt is another node's");
+    assert_eq!(halt(1), [Target::Dealings(public(11))]);
 }
 
 /// A hostile operator and coordinator replay, lift and bar at will. The honest operator's newest freeze

@@ -7,6 +7,7 @@ use super::{
     fixture::*,
 };
 use crate::{
+    access::mandates,
     orders::{self, forks},
     postings,
     views::readers::{self, Reader},
@@ -14,9 +15,10 @@ use crate::{
 use quorate_board::{
     Notice, Posting, Section,
     call::{Call, Query, Reply, Viewer},
-    cooling::Rule,
+    cooling::{Rule, Veto},
     freeze::Target,
     mandate::{EndMandate, Facts, Report, Ruling},
+    notice::Remark,
 };
 use quorate_rpc::v1::ListKeysRequest;
 use quorate_types::{
@@ -253,6 +255,12 @@ fn wider_mandate_waits_and_narrower_acts_at_once() {
     world.give_birth(&narrower.create(&world, "shop/b"));
     let grant = narrower.access(&world, |access| access.put(KeyGrant::new(group("readers"))));
     assert_eq!(submit(&world, &grant), Ruling::Held, "the mandate has waited for it");
+    let core = &world.nodes[0].core;
+    let sheet = core.local.sheet(Section::Mandates).unwrap();
+    let acted = [&first, &narrower, &wider].map(|holder| {
+        mandates::has_acted(&core.access, &sheet.0[&holder.warrant.posting_hash()]).unwrap()
+    });
+    assert_eq!(acted, [true, true, false]);
     world.clock.pass(HOUR);
     assert_eq!(submit(&world, &wider.create(&world, "shop/c")), Ruling::Held);
     assert_eq!(submit(&world, &wider.create(&world, "shop/d")), Ruling::Quota);
@@ -284,9 +292,52 @@ fn losses_by_a_waiting_mandate_act_at_once() {
     assert_eq!(submit(&world, &first.create(&world, "shop/c")), Ruling::Quota);
     let grant = first.access(&world, |access| access.put(KeyGrant::new(group("readers"))));
     assert_eq!(submit(&world, &grant), Ruling::Outside);
-    give(&world, Notice::Mandate(Mandate { revision: 3, holder: client(51), ..shop(9) }));
+    let taken =
+        give(&world, Notice::Mandate(Mandate { revision: 3, holder: client(51), ..shop(9) }));
     let disable = first.state(&world, |state| state.disabled = Disabled::All);
     assert_eq!(submit(&world, &disable), Ruling::Barred);
+    let (order, until) = (Some(taken.hash()), world.now().plus(HOUR));
+    let veto = Veto { by: public(103), order, until, reason: Remark::default() };
+    let veto = draft(&world, Notice::Veto(veto), 4 * HOUR);
+    world.nodes.iter().for_each(|node| _ = post(&node.core, &veto, &[103]).unwrap());
+    assert_eq!(submit(&world, &disable), Ruling::Held, "a vetoed mandate takes nothing away");
+}
+
+#[test]
+fn only_the_mandate_in_force_has_a_holder() {
+    let world = World::empty();
+    let core = &world.nodes[0].core;
+    for (revision, holder) in [(1, HOLDER), (2, HOLDER), (3, 51)] {
+        give(&world, Notice::Mandate(Mandate { revision, holder: client(holder), ..shop(10) }));
+        assert_eq!(mandates::has_same_holder(&core.local, &shop(10)), holder == HOLDER);
+        for n in [HOLDER, 51] {
+            let prefixes = mandates::held_by(&core.access, &public(n), &[]).unwrap();
+            assert_eq!(prefixes.contains(&name("shop/")), n == holder, "{revision}");
+        }
+    }
+}
+
+#[test]
+fn key_belongs_to_the_prefix_under_which_it_was_made() {
+    let world = World::empty();
+    let holder = Holder::new(&world, shop(10));
+    assert_eq!(submit(&world, &holder.create(&world, "shop/eu-a")), Ruling::Held);
+    let store = &*world.nodes[0].core.local.store;
+    let owns = ["shop/", "shop/eu-"]
+        .map(|prefix| mandates::owns(store, &name(prefix), &name("shop/eu-a")).unwrap());
+    assert_eq!(owns, [true, false]);
+}
+
+#[test]
+fn creation_of_a_version_is_found_behind_later_orders() {
+    let world = World::with_key();
+    let (core, birth) = (&world.nodes[0].core, world.record());
+    orders::submit(&core.orders, &world.refresh_order(birth, &birth.order).to_bytes()).unwrap();
+    let found = [1, 2].map(|wanted| {
+        let is_wanted = |version: KeyVersion| version.get() == wanted;
+        mandates::newest_creation(&*core.local.store, &name(KEY), is_wanted).unwrap()
+    });
+    assert_eq!(found, [Some(birth.order.clone()), None]);
 }
 
 #[test]
@@ -453,4 +504,8 @@ fn other_clients_see_nothing_of_a_tenant() {
         };
         assert_eq!(listing.body.entries.len(), usize::from(sees));
     }
+    // Whoever can get the tenant's keys may learn that a name is free.
+    let member = Reader::Client(public(60), Vec::new());
+    assert!(readers::key_state(&core.access, &member, "shop/free").is_ok());
+    assert!(readers::key_state(&core.access, &member, "shop/a").is_err());
 }

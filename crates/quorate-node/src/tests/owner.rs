@@ -297,3 +297,29 @@ fn no_peers_shorten_the_wait_for_the_end() {
     world.vouch(0, &[1, 2, 3, 4, 5], &[end.hash()]);
     assert_eq!((in_force(core), in_force(&world.nodes[1].core)), (Some(rule.hash()), None));
 }
+
+#[test]
+fn peers_are_doubted_while_all_could_be_outside_nodes() {
+    // The roster has only one node of the second rule, whose five peers are all that it can ask.
+    for (own, most) in [([1, 2, 3], 3), ([1, 21, 22], 4)] {
+        let world = six_nodes();
+        post_at_own_nodes(&world, Notice::OwnerRule(Rule::new(own.map(public).into(), 4)));
+        for peers in 1..=5 {
+            let is_doubted = owner::could_be_outside(&world.nodes[0].core.local, peers).unwrap();
+            assert_eq!(is_doubted, peers <= most, "{peers} of {own:?}");
+        }
+    }
+}
+
+#[test]
+fn node_that_cannot_read_its_waits_guesses_no_rule() {
+    let world = six_nodes();
+    let (node, rule) = (&world.nodes[0], name_own_nodes(&world));
+    assert_eq!(in_force(&node.core), Some(rule.hash()));
+    // After a start, the waits are only in the store.
+    *crate::sync::write(&node.core.local.counts) = None;
+    node.store.most_reads.store(1, std::sync::atomic::Ordering::SeqCst);
+    assert!(owner::posting(&node.core.local).is_err());
+    node.store.most_reads.store(0, std::sync::atomic::Ordering::SeqCst);
+    assert_eq!(in_force(&node.core), Some(rule.hash()));
+}

@@ -7,11 +7,14 @@ use super::{
 use crate::{
     clock::Clock,
     orders::{self, rosters},
+    records,
     recovery::{call, disk, leftover},
     requests::Reply as Used,
     views,
 };
-use quorate_ceremony::Descent;
+use quorate_ceremony::{
+    Descent, Fault, Live, Me, Move, Standing, VersionState, recover, state::MAX_LIVE,
+};
 use quorate_crypto::{answer::ReplyKey, hybrid::OpeningKey};
 use quorate_recovery::{
     Authored, Berth, Call, Choices, Conductor, Consent, Ending, Finish, Outcome, Parcel, Plan,
@@ -457,4 +460,50 @@ fn early_move_shuts_out_no_carried_order() {
     let outcomes = items(&rescue.world.nodes[0], Call::Orders(vec![moved]));
     assert!(matches!(&outcomes[..], [Outcome::Refused(text)] if text.contains("first one")));
     assert_eq!(rescue.run().len(), 1);
+}
+
+#[test]
+fn receipt_needs_an_open_attempt_of_the_same_key() {
+    let old = World::with_key();
+    let rescue = Rescue::from_disks(&old, |_| {});
+    rescue.submit_all();
+    let pool = Pool::new(&rescue.recovery, &rescue.parcels);
+    let (_, first) =
+        Conductor::new(&pool, rescue.recovery.moves(), 0, &key(101)).calls().pop_first().unwrap();
+    let Call::Receive(delivery) = first else { panic!("no delivery") };
+    let (item, order) = (&delivery.body().items[0], &rescue.recovery.moves()[0]);
+    let (local, number) = (&rescue.world.nodes[0].core.local, item.number);
+    let receiving = OpeningKey::from_seed(&[NEW[0]; 32]);
+    let open = delivery.body().open(local.index(), &receiving);
+    let me = Me { cluster: &rescue.world.cluster, index: local.index(), identity: &local.identity };
+    let subject =
+        |number| Subject { key: KEY.parse().unwrap(), version: KeyVersion::FIRST, number };
+    let receive = |number: u64, state: &VersionState| {
+        let (moved, now) = (Move { order, birth: &item.birth }, local.now().wall);
+        let opened = |birth: &VerifiedKey| open(item, order, birth);
+        let step = recover(&me, &subject(number), state, moved, opened, now);
+        assert!(step.persist.list.is_empty());
+        step.send.map(|answer| Reply::from_bytes(&answer).unwrap())
+    };
+    let knowing = |birth: &KeyRecord, in_force: EpochName, live: Vec<Live>| VersionState {
+        record: Some(birth.clone()),
+        standing: Standing { in_force: Some(in_force), live, ..Standing::default() },
+        ..VersionState::default()
+    };
+    assert_eq!(receive(number + 1, &VersionState::default()), Err(Fault::Subject));
+    let born = item.birth.certificate.public.epoch;
+    let other = old.give_birth(&old.create("other", 1, Hash::default()));
+    assert_eq!(receive(number, &knowing(&other, born, Vec::new())), Err(Fault::OtherBirth));
+    let overtaken = knowing(&item.birth, EpochName { number: number + 1, ..born }, Vec::new());
+    assert_eq!(receive(number, &overtaken), Err(Fault::Closed));
+    let others = (number + 1..).take(MAX_LIVE).map(|later| Live::prepared(later, Some(born)));
+    let full = knowing(&item.birth, born, others.collect());
+    assert_eq!(receive(number, &full), Err(Fault::TooMany { max: MAX_LIVE }));
+
+    // A receipt is repeated only while the node has its share.
+    let receipt = rescue.deliver();
+    let mut state = records::load_public(&*local.store, &subject(number)).unwrap();
+    assert_eq!(receive(number, &state), Ok(Reply::Items(vec![receipt])));
+    state.standing.live.clear();
+    assert_eq!(receive(number, &state), Ok(Reply::Items(vec![Outcome::Used])));
 }

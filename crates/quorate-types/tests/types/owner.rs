@@ -79,6 +79,56 @@ fn earlier_key_is_repaired_and_gets_no_worse() {
 }
 
 #[test]
+fn neither_side_gains_shares_against_the_rule() {
+    let own = named(&cluster_of(&roster(3, 4)), &[1, 2, 3], 4);
+    let (earlier, more_own) = (committee(&[1, 2, 4, 5], 3), committee(&[1, 2, 3, 4, 5], 3));
+    assert_eq!(
+        own.check_move(&earlier, &more_own),
+        Err(OwnerError::Threshold { least: 4, got: 3 })
+    );
+    let more_outside = committee(&[1, 4, 5, 6, 7], 4);
+    assert_eq!(own.check_move(&earlier, &more_outside), Err(OwnerError::Outside(4)));
+}
+
+#[test]
+fn roster_keeps_two_own_nodes() {
+    let all = roster(3, 3);
+    let own = named(&cluster_of(&all), &[1, 2, 3], 4);
+    assert_eq!(own.outside(&all), [4, 5, 6].map(index));
+    let without = |gone: usize| Roster { nodes: all.nodes[gone..].to_vec(), ..all.clone() };
+    assert_eq!(own.check_change(&all, &without(1)), Ok(()));
+    assert_eq!(own.check_change(&all, &without(2)), Err(OwnerError::FewOwn(1)));
+    // A roster that has crossed with the rule may stay as it is.
+    assert_eq!(own.check_change(&without(2), &without(2)), Ok(()));
+}
+
+#[test]
+fn site_is_fragile_only_if_no_outside_node_is_part_of_the_risk() {
+    let mut nodes = roster(3, 3);
+    let own = named(&cluster_of(&nodes), &[1, 2, 3], 4);
+    let all = committee(&[1, 2, 3, 4, 5, 6], 4);
+    assert!(own.is_site_fragile(&nodes, &all));
+    assert!(!own.is_site_fragile(&nodes, &committee(&[1, 2, 4, 5, 6], 3)), "it survives any loss");
+    assert!(!own.is_site_fragile(&nodes, &committee(&[1, 2, 3, 4], 4)), "it needs node 4 too");
+    nodes.nodes[3].location = "AT".parse().unwrap();
+    assert!(!own.is_site_fragile(&nodes, &all), "node 4 is in the owner's country");
+}
+
+#[test]
+fn change_of_index_makes_no_successor() {
+    let first = cluster_of(&roster(3, 3));
+    // An outside node takes an own node's index; or a new node does, while the own node stays.
+    for (at_own, at_outside) in [(4, 14), (11, 1)] {
+        let mut next = first.roster().clone();
+        next.nodes[0].identity = public(at_own);
+        next.nodes[3].identity = public(at_outside);
+        let mut own = named(&first, &[1, 2, 3], 4);
+        own.follow(first.roster(), &next);
+        assert!(!own.contains(&public(at_own)), "{at_own}");
+    }
+}
+
+#[test]
 fn seats_of_former_outside_nodes_still_count() {
     let own = named(&cluster_of(&roster(4, 4)), &[1, 2, 3, 4], 4);
     let born = committee(&[1, 2, 5, 6, 7], 4).into_hybrid().unwrap();

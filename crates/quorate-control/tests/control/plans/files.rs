@@ -41,9 +41,12 @@ fn authoritative(tables: &str) -> Source {
 
 #[test]
 fn authoritative_file_must_show_access_and_rules() {
+    let issuer =
+        format!("[groups.g0]\nissuers.ci = {{ key = '{}', longest = '1h' }}", world::issuer());
     for (tables, subject) in [
         ("[keys.k0]\nclients = ['c0']", Subject::Key(key_name(0))),
         ("[groups.g0]\nmembers = ['c0']", Revised::Group(world::group_name(0)).into()),
+        (issuer.as_str(), Revised::Group(world::group_name(0)).into()),
         ("[rules]\nreaders = ['c0']", RuleName::Readers.into()),
         ("[rules]\ncooling_off = '1d'", RuleName::Wait(None).into()),
         ("[rules]\nrefresh_every = '1d'", RuleName::Refresh.into()),
@@ -226,6 +229,17 @@ fn freeze_is_reported() {
         Freeze { order: None, node: None, target: target.clone(), by: Vec::new(), until: None };
     cluster.freezes = Ok(vec![freeze.clone(), freeze]);
     assert_eq!(planned(&cluster, "[keys.k0]").remarks, [Remark::Frozen(target)]);
+    for (target, is_stated) in [
+        (Target::Everything, true),
+        (Target::Client(world::client(0).client), true),
+        (Target::Client(world::client(9).client), false),
+        (Target::Key(key_name(1)), false),
+        (Target::Dealings(world::public(1)), false),
+    ] {
+        cluster.freezes.as_mut().unwrap().iter_mut().for_each(|f| f.target = target.clone());
+        let expected = Vec::from_iter(is_stated.then_some(Remark::Frozen(target)));
+        assert_eq!(planned(&cluster, "[keys.k0]").remarks, expected);
+    }
 }
 
 #[test]
@@ -238,6 +252,10 @@ fn expired_mandate_stops_no_restriction() {
         let plan = planned(&later, &format!("{mandate}threshold = 4\n[keys.k0]"));
         assert!(plan.restricts() && plan.items.len() == 1);
         assert!(matches!(plan.remarks[..], [Remark::ExpiredMandate(..)]));
+
+        // No rule stops a mandate that has expired.
+        let ruled = planned(&later, &format!("{mandate}[keys.k0]\n[rules]\nhybrid = true"));
+        assert!(matches!(ruled.remarks[..], [Remark::ExpiredMandate(..)]));
 
         // An edit of [defaults] changes the mandate's entry too.
         let text = file(&format!("{mandate}[keys.k0]")).text;

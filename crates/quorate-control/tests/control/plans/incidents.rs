@@ -5,15 +5,16 @@ use super::{
     scenario::{applied, compare, finished, parse, proposal, run, veto},
 };
 use crate::world::{self, key_name};
-use quorate_board::{Notice, freeze::Target};
+use quorate_board::{Notice, cooling::Veto, freeze::Target};
 use quorate_control::{
     decision::{Content, Decision},
     desired::{Remark, Subject, export},
+    diff::diff,
     plan::{Mismatch, Phase, Plan, Progress, Standing},
     snapshot::{Snapshot, Waiting},
 };
 use quorate_recovery::Pause;
-use quorate_types::{Action, Revised, mandate::Seat};
+use quorate_types::{Action, Hash, Revised, mandate::Seat};
 
 const MANDATE: &str = "[mandates.'a/']\nclient = 'c0'\nquota = 9\n";
 const WAIT: &str = "[rules]\ncooling_off = '2d'\n";
@@ -82,6 +83,7 @@ fn reverted_file_vetoes_and_repeated_one_warns() {
     let before = cluster(&[without, WAIT]);
     let mut waiting = stopped(&before, &planned(&before, with));
     assert!(planned(&waiting, with).steps().is_empty());
+    assert!(planned(&waiting, "").unwanted.is_empty(), "the file does not name the key");
     let reverted = planned(&waiting, without);
     assert_eq!(reverted.unwanted.len(), 1);
     veto(&mut waiting, &reverted);
@@ -110,6 +112,10 @@ fn veto_of_a_mandate_follows_its_replacement() {
     // A successor that takes nothing away is vetoed immediately.
     let wider = stopped(&before, &planned(&before, &MANDATE.replace('9', "99")));
     assert_eq!(opposed(planned(&wider, &holder("c2"))), (1, 0));
+
+    // It would act before a later one with a lower quota does.
+    let lower = MANDATE.replace('9', "50");
+    assert_eq!(opposed(planned(&stopped(&wider, &planned(&wider, &lower)), &lower)), (1, 0));
 }
 
 #[test]
@@ -264,6 +270,11 @@ fn drain_is_kept_or_its_end_reported() {
     (mandate.revision, mandate.seats) = (2, vec![Seat { committee, q: 4 }]);
     drained.enact(&drained.decide(Content::Notice(Notice::Mandate(mandate))));
     assert!(planned(&drained, MANDATE).items.is_empty());
+    // A creation that has failed has left no share on the node.
+    let failed = world::creation(key_name(2), world::committee(&[1, 2, 3, 4, 5], 3));
+    drained.enact(&drained.draft(Action::CreateKey(failed)));
+    let failed = drained.keys.as_mut().unwrap().get_mut(&key_name(2)).unwrap();
+    failed.versions.values_mut().for_each(|version| version.exists = false);
     for tables in
         [&format!("{MANDATE}committees = [['node-1', 'node-2', 'node-3', 'node-5']]"), "[keys.k1]"]
     {
@@ -285,4 +296,119 @@ fn paused_backup_is_renewed_before_new_keys() {
         assert!(plan.items.iter().map(|item| item.phase).eq([Phase::ChangeBackup, Phase::Create]));
         assert!(!drifts(&finished(&paused, &plan), &file));
     });
+}
+
+#[test]
+fn signers_are_told_of_each_weaker_rule_and_of_no_other() {
+    let relaxes = |files: &[&str], tables: &str| {
+        let plan = planned(&cluster(files), tables);
+        assert_eq!(plan.items.len(), 1, "{tables}");
+        plan.remarks.iter().any(|remark| matches!(remark, Remark::Relaxes { .. }))
+    };
+    let rollback = "cooling_off = '2d'\nquick_rollback";
+    for (name, strict, lax) in [
+        ("cooling_off", "'2d'", "'1d'"),
+        (rollback, "'2h'", "'1h'"),
+        (rollback, "'off'", "'1h'"),
+        ("refresh_every", "'1d'", "'2d'"),
+        ("refresh_every", "'1d'", "'off'"),
+        ("hybrid", "true", "false"),
+        ("readers", "['c0']", "['c0', 'c1']"),
+    ] {
+        let [strict, lax] = [strict, lax].map(|value| format!("[rules]\n{name} = {value}"));
+        assert!(relaxes(&[&lax, &strict], &lax) && !relaxes(&[&strict, &lax], &strict), "{lax}");
+    }
+    let mandate = |group: &str, quota: u32| {
+        format!(
+            "[groups.g0]\nmembers = ['c0']\n[groups.g1]\nmembers = ['c0']\n\
+             [mandates.'a/']\ngroup = '{group}'\nquota = {quota}"
+        )
+    };
+    for (quota, is_weaker) in [(5, false), (9, false), (10, true)] {
+        assert_eq!(relaxes(&[&mandate("g0", 9)], &mandate("g1", quota)), is_weaker);
+    }
+}
+
+#[test]
+fn open_plan_is_no_drift_and_is_stale_once_its_revision_is_taken() {
+    let key = |client: &str| format!("[keys.k0]\nclients = ['{client}']");
+    let mut before = cluster(&["[keys.k0]", &key("c0")]);
+    let other = |is_signed| proposal(planned(&before, &key("c1")).steps(), is_signed);
+    let (open, signed) = (other(false), other(true));
+    let mismatch = |cluster: &Snapshot| planned(cluster, &key("c2")).mismatch(cluster, &open);
+    assert!(matches!(mismatch(&before), Some(Mismatch::Result { .. })));
+    let later = finished(&before, &planned(&before, &key("c3")));
+    assert!(matches!(mismatch(&later), Some(Mismatch::Stale(_))));
+    for (plan, is_drift) in [(open, false), (signed, true)] {
+        before.proposals = Ok(vec![plan]);
+        assert_eq!(drifts(&before, &file(&key("c0"))), is_drift);
+    }
+}
+
+#[test]
+fn vetoed_plan_is_over_and_its_repetition_reported() {
+    let (mut before, tables) = (cluster(&[]), "[rules]\nhybrid = true");
+    let plan = planned(&before, tables);
+    let signed = proposal(plan.steps(), true);
+    let id = signed.id;
+    before.proposals = Ok(vec![signed]);
+    for (order, unfinished) in [(Hash([2; 32]), 1), (id, 0)] {
+        let (by, order, until) = (world::public(11), Some(order), world::NOW);
+        before.rules.as_mut().unwrap().vetoes.push(Veto {
+            by,
+            order,
+            until,
+            reason: Default::default(),
+        });
+        assert_eq!(planned(&before, tables).unfinished.len(), unfinished);
+    }
+    assert_eq!(planned(&before, tables).remarks, [Remark::VetoedPlan(id)]);
+    assert_eq!(planned(&finished(&before, &plan), tables).remarks, []);
+}
+
+#[test]
+fn waiting_mandate_limits_no_other_prefix() {
+    let before = cluster(&[MANDATE, WAIT]);
+    let other = MANDATE.replace("a/", "b/").replace("c0", "c1");
+    let waiting = stopped(&before, &planned(&before, &other));
+    assert_eq!((waiting.cooling().count(), diff(&before, &waiting)), (1, vec![]));
+    let third = planned(&waiting, &MANDATE.replace("a/", "c/")).items.remove(0).decision;
+    assert!(matches!(third.value, Content::Notice(Notice::Mandate(new)) if new.revision == 1));
+}
+
+#[test]
+fn overtaking_plan_keeps_a_gain_that_does_not_wait() {
+    let tables = |slow: &str, quick: &str| {
+        format!("[keys.k0]\ncooling_off = '2d'\nclients = [{slow}]\n[keys.k1]\nclients = [{quick}]")
+    };
+    let before = cluster(&[&tables("'c0'", "'c0'")]);
+    let waiting = stopped(&before, &planned(&before, &tables("'c0', 'c2'", "'c0'")));
+    let plan = planned(&waiting, &tables("'c2'", "'c1'"));
+    let phases = Vec::from_iter(plan.items.iter().map(|item| (item.phase, item.withheld)));
+    let gain = (Phase::WidenKey, Some(Progress::Deferred));
+    assert_eq!(phases, [(Phase::First, None), (Phase::First, None), gain]);
+}
+
+#[test]
+fn other_life_of_the_same_seeds_is_reported() {
+    world::cases(1, |rng| {
+        let order = std::iter::repeat_with(|| world::backup(rng)).find(|b| b.generation.is_some());
+        let (mut cluster, order) = (cluster(&[]), order.unwrap());
+        let ends_at = order.generation.as_ref().unwrap().ends_at();
+        cluster.enact(&cluster.decide(Content::Backup(order)));
+        for (days, is_longer) in [(365, Some(true)), (366, None), (367, Some(false))] {
+            let table = format!("[backup]\nlasts = '{days}d'");
+            let file = parse(&export(&cluster).unwrap().replace("[backup]", &table));
+            let expected = is_longer.map(|is_longer| Remark::SeedLife { ends_at, is_longer });
+            assert_eq!(compare(&cluster, &file).1.remarks, Vec::from_iter(expected));
+        }
+    });
+}
+
+#[test]
+fn only_a_schedule_that_was_ended_is_restored() {
+    let (old, new) = ("[keys.k0]\nrotate_every = '9d'", "[keys.k0]\nrotate_every = '5d'");
+    assert_eq!(planned(&cluster(&[old]), new).remarks, []);
+    let remarks = planned(&cluster(&[old, "[keys.k0]"]), new).remarks;
+    assert!(matches!(remarks[..], [Remark::Restores { .. }]));
 }

@@ -43,11 +43,24 @@ fn liar_that_states_both_engines_frames_nobody() {
 fn signer_can_refuse_the_first_engine() {
     let mut quorum = Quorum::cold(Curve::Secp256k1, 2);
     quorum.signers[1] = quorum.victim().clone().allowing_first_engine(false);
+    assert!(!quorum.victim().is_paired(quorum.first()));
     quorum.sign(DIGEST);
+    assert!(quorum.victim().is_paired(quorum.first()));
     assert_eq!(quorum.victim().pairs.first_engine_attempts(), 0);
     quorum.signers[0] = Quorum::cold(Curve::Secp256k1, 2).earlier().signers.remove(0);
     assert_eq!(quorum.until(1, SIGN).refusal(), Some(AttemptError::Outdated(quorum.first())));
     assert_eq!(quorum.victim().pairs.first_engine_attempts(), 1);
+}
+
+/// A node has one count for the keys of both curves.
+#[test]
+fn spent_allowance_stops_the_first_engine_only_on_p256() {
+    for curve in Curve::ALL {
+        let quorum = Quorum::cold(curve, 2).earlier();
+        assert!(quorum.victim().pairs.allow_first_engine(1 << 18));
+        let expected = (curve == Curve::P256).then(|| quorum.first());
+        assert_eq!(quorum.until(1, SIGN).refusal(), expected.map(AttemptError::Outdated));
+    }
 }
 
 #[test]
