@@ -140,14 +140,7 @@ impl Life {
             // The other coordinator gets the roster from the nodes.
             self.world.pass(6);
         }
-        if before.mandate.is_some()
-            && self.model.mandate.is_none()
-            && let Some(joining) = self.model.release_joiner()
-        {
-            // A coordinator submits it with its next look at the board.
-            self.world.pass(31);
-            self.waiting.retain(|(decision, _)| *decision != joining);
-        }
+        self.follow_group_order();
         if self.model.rosters > before.rosters {
             self.give_newcomer_peers()?;
         }

@@ -705,6 +705,90 @@ fn advice_names_the_rule_that_stops_it() {
 }
 
 #[test]
+#[ignore = "long"]
+fn last_release_completes_a_version_without_a_rule() {
+    passes("upgrade-absentee");
+}
+
+#[test]
+#[ignore = "long"]
+fn last_release_lists_a_destroyed_key_as_pending() {
+    passes("upgrade-destroyed");
+}
+
+#[test]
+#[ignore = "long"]
+fn later_recovery_reserves_a_freed_name() {
+    passes("freed-name-reserved");
+}
+
+#[test]
+#[ignore = "long"]
+fn former_operators_withdrawal_keeps_a_key_disabled() {
+    passes("vetoed-swap-rescued");
+}
+
+#[test]
+#[ignore = "long"]
+fn whole_withdrawal_supersedes_its_partial_copy() {
+    passes("whole-and-partial");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_find_needs_another_confirmation() {
+    passes("late-find-confirmed");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_doubts_a_deletion_with_a_signed_cancellation() {
+    passes("signed-cancellation");
+}
+
+#[test]
+#[ignore = "long"]
+fn veto_of_a_plan_spares_a_waiting_move() {
+    passes("plan-beside-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn waiting_grant_brings_a_guard_for_a_joiner() {
+    passes("guard-of-waiting-grant");
+}
+
+#[test]
+#[ignore = "long"]
+fn guard_of_a_plans_own_rule_ends_later() {
+    passes("guard-of-first-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn joiner_waits_no_longer_without_a_grant() {
+    passes("ungrant-frees-joiner");
+}
+
+#[test]
+#[ignore = "long"]
+fn revoked_leaver_waits_no_longer() {
+    passes("revocation-frees-leaver");
+}
+
+#[test]
+#[ignore = "long"]
+fn dropped_regrant_is_a_finding() {
+    passes("dropped-regrant");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_the_proven_end_of_the_owners_rule() {
+    passes("owner-ended-by-leaver");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -104,6 +104,8 @@ pub(crate) struct Model {
     pub(crate) is_backup_mistyped: bool,
     /// An operator's programs know neither `authoritative` nor `disabled`, and report changes only as text.
     pub(crate) is_earlier_release: bool,
+    /// Operators have ended a schedule that had not run.
+    pub(crate) has_ended_schedule: bool,
     pub(crate) mandate: Option<Mandate>,
     /// Operators have given a mandate, even one that waits or has ended.
     has_had_mandate: bool,
@@ -141,6 +143,8 @@ pub(crate) struct Key {
     pub(crate) deletion: Option<Hours>,
     /// From the order of its deletion to the date, all members are online, and the roster is the same.
     pub(crate) is_deletion_agreed: bool,
+    /// Operators have signed the cancellation of its deletion, and not submitted it.
+    is_cancellation_signed: bool,
     pub(crate) has_alias: bool,
     is_exportable: bool,
     /// The end of an open export, until which no share moves.

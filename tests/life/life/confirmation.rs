@@ -63,7 +63,33 @@ impl Life {
             self.model.away.iter().try_for_each(|node| self.start(node))?;
             ran = confirm(self);
         }
+        // A late find changes what is signed, so the first signer confirms again.
+        if ["late_withdrawals", "unsigned"]
+            .iter()
+            .all(|field| list(&ran.json()[field]).next().is_some())
+        {
+            self.confirm_as(&self.homes(None)[0], &self.recovery().1.confirmation)?;
+            ran = confirm(self);
+        }
         let report = ran.json();
+        // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.
+        // So do those of a withdrawal that only its proposer's home knows after several recoveries.
+        let has = |field: &str| list(&report[field]).next().is_some();
+        if has("untaken_withdrawals")
+            && (self.model.operators != [1, 2, 3] || !self.model.doubts.is_empty())
+            || has("partly_signed_withdrawals")
+                && (self.recoveries.len() > 1 || !self.model.doubts.is_empty())
+        {
+            for (name, key) in &mut self.model.keys {
+                key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());
+            }
+        }
+        // An unproven order about the group leaves the keys in doubt for which it needs approvals.
+        let is_group_open = self.model.doubts.contains(&Subject::Group);
+        for (name, key) in self.model.keys.iter_mut().filter(|_| is_group_open) {
+            key.is_disabled |= key.approvals.contains(&Scope::Group)
+                && list(&report["disabled"]).any(|d| d["key"] == name.to_string());
+        }
         // Strict mode cannot tell whether a key that was disabled before an earlier recovery is meant to be.
         let is_meant = |kept: &Value| {
             self.model
@@ -77,23 +103,6 @@ impl Life {
             && (!self.model.doubts.is_empty() || list(&report["disabled"]).any(is_meant));
         if !is_unsure {
             ran.exits(self.done(Decision::Seal))?;
-        }
-        // Nodes take no signed withdrawal of former operators, so the keys that it concerns stay disabled.
-        // So do those of a withdrawal that only its proposer's home knows after several recoveries.
-        let has = |field: &str| list(&report[field]).next().is_some();
-        if has("untaken_withdrawals") && !self.model.doubts.is_empty()
-            || has("partly_signed_withdrawals")
-                && (self.recoveries.len() > 1 || !self.model.doubts.is_empty())
-        {
-            for (name, key) in &mut self.model.keys {
-                key.is_disabled |= list(&report["disabled"]).any(|d| d["key"] == name.to_string());
-            }
-        }
-        // An unproven order about the group leaves the keys in doubt for which it needs approvals.
-        let is_group_open = self.model.doubts.contains(&Subject::Group);
-        for (name, key) in self.model.keys.iter_mut().filter(|_| is_group_open) {
-            key.is_disabled |= key.approvals.contains(&Scope::Group)
-                && list(&report["disabled"]).any(|d| d["key"] == name.to_string());
         }
         self.model.foresee(Step::Recovery(Phase::LastConfirm));
         self.follow_sealed_gains()?;

@@ -28,6 +28,16 @@ impl Life {
         Ok(())
     }
 
+    /// A coordinator submits an order that no longer has to wait with its next look at the board.
+    pub(super) fn follow_group_order(&mut self) {
+        if let Some(freed) = self.model.release_group_order() {
+            // The second coordinator's turn comes in the second pause.
+            self.world.pass(6);
+            self.world.pass(31);
+            self.waiting.retain(|(decision, _)| *decision != freed);
+        }
+    }
+
     /// Nobody repeats the order: the coordinator has to.
     pub(super) fn let_order_become_overdue(&mut self) -> Result {
         let before = self.model.clone();

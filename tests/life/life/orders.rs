@@ -285,7 +285,10 @@ impl Life {
 
     pub(super) fn veto_orders(&self, decision: Decision) -> Result {
         self.veto_id(&self.id_of(decision))?;
-        if matches!(decision, Drain(..)) {
+        // The last release leaves the schedule's order of a move waiting.
+        if matches!(decision, Drain(..))
+            || matches!(decision, Move(..)) && self.model.is_earlier_release
+        {
             // Each key's orders wait by themselves.
             let others = self.model.subjects(decision);
             for order in list(&self.read("order waiting")?["orders"])

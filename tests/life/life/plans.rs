@@ -89,6 +89,7 @@ impl Life {
         }
         self.expect_plan(&plan);
         self.model.take_plan(&plan, course);
+        self.follow_group_order();
         if !is_proven && self.start_provers(&plan)? {
             if !plan.blocked.is_empty() && self.model.is_possible(Step::Apply(Course::Smooth)) {
                 return self.apply(Course::Smooth);
@@ -103,9 +104,14 @@ impl Life {
     /// A client that waits to join a group gets its own copy of a changed key's approval rule. As the
     /// command advises, operators apply the file again after the wait, which ends that copy.
     fn end_guards(&mut self, plan: &Forecast) -> Result {
-        let mut keys = plan.decisions.iter().filter_map(|d| self.model.keys.get(&d.key()?));
+        // For a plan, a grant that still waits is a change of its key too.
+        let waiting = Vec::from_iter(self.model.waiting.iter().map(|waiting| waiting.decision));
+        let grants = waiting.iter().filter(|d| matches!(d, Grant(..) | AddCaller(..)));
+        let mut keys =
+            plan.decisions.iter().chain(grants).filter_map(|d| self.model.keys.get(&d.key()?));
         let has_rule = keys.any(|key| key.approvals.contains(&Scope::Group));
-        let has_joiner = self.model.waiting.iter().any(|w| matches!(w.decision, Join(_)));
+        let leaves = |d: &Decision| matches!(d, Leave(_)) && plan.decisions.contains(d);
+        let has_joiner = waiting.iter().any(|d| matches!(d, Join(_)) || leaves(d));
         if has_rule && has_joiner && plan.blocked.is_empty() && self.model.is_possible(Step::Wait) {
             self.act(Step::Wait)?;
             self.see_through(plan)?;
@@ -365,8 +371,15 @@ impl Life {
     pub(super) fn newly_waiting(&self, decision: Decision) -> Result<String> {
         let orders = self.read("order waiting")?;
         let is_known = |id: &str| self.waiting.iter().any(|(_, known)| id.starts_with(known));
+        // A move or an export has an order for each version, and a schedule may follow the move.
+        let is_part = |title: &str| match title.split(" of key").next() {
+            Some("move" | "export") => true,
+            Some("new version") => !matches!(decision, Create(..) | Rotate(_)),
+            _ => false,
+        };
         let is_meant = |order: &&Value| {
             order["stage"] == "waits"
+                && !is_part(text(&order["title"]))
                 && !is_known(text(&order["order"]))
                 && (order["title"] == "a mandate") == matches!(decision, GiveMandate(_))
         };

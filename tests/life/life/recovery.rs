@@ -188,6 +188,11 @@ impl Life {
         // Only the planner's home can know of a key that is newer than the backup.
         let gone = &recovery.losses | &recovery.unborn;
         self.model.lost.retain(|name| is_named(name) || !gone.contains(name));
+        // A home remembers a key that an earlier recovery has left out, and former operators prove no deletion.
+        let is_deleted = |name: &Name| list(&plan["deleted"]).any(|d| d["key"] == name.to_string());
+        let doubted = Name::ALL.into_iter().filter(|name| is_named(name) && !is_deleted(name));
+        let reserved = Vec::from_iter(doubted.filter(|name| !self.model.keys.contains_key(name)));
+        self.model.lost.extend(reserved.into_iter().filter(|_| self.recoveries.len() > 1));
         Ok(())
     }
 

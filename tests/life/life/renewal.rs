@@ -4,7 +4,7 @@ use super::{
     Life,
     mistakes::check_refused,
     orders::{UNPROVEN, WAITS},
-    reports::committee,
+    reports::{committee, names_dropped},
 };
 use crate::{
     failure::{Result, ensure},
@@ -200,7 +200,7 @@ impl Life {
             }
             self.eventually(|life| {
                 let findings = life.read("cluster status")?["findings"].to_string();
-                ensure!(findings.contains(&id[..8]), Status, "{decision:?} is dropped unnoticed");
+                ensure!(names_dropped(&findings, &id), Status, "{decision:?} is dropped unnoticed");
                 Ok(())
             })?;
             self.veto_orders(decision)?;

@@ -87,7 +87,12 @@ impl Life {
             let right: &[&str] = match key {
                 None if self.model.unborn.contains(&name) => &["absent", "pending"],
                 None => &["absent"],
-                Some(key) if self.model.is_past(key.deletion) && key.is_deletion_agreed => {
+                // The last release lists a deletion as pending again once a node has joined.
+                Some(key)
+                    if self.model.is_past(key.deletion)
+                        && key.is_deletion_agreed
+                        && !self.model.is_earlier_release =>
+                {
                     &["destroyed", "absent"]
                 }
                 Some(key) if self.model.is_past(key.deletion) => {
@@ -280,6 +285,10 @@ impl Life {
                 continue;
             }
             let id = self.id_of(waiting.decision);
+            // The last release overlooks some grants that a swap of callers has cut.
+            let is_swap = |w: &Waiting| matches!(w.decision, Grant(key, to) if key == name && to.caller().is_some());
+            let is_overlooked =
+                self.world.outdated.contains(&self.operator()) && contested.iter().any(is_swap);
             self.eventually(|life| {
                 if life.granted(name)?.contains(&to) {
                     life.model.enact(AddCaller(name, to));
@@ -291,7 +300,7 @@ impl Life {
                 let is_void = matches!(waiting.decision, AddCaller(..)) && !has_gateway;
                 let findings = life.read("cluster status")?["findings"].to_string();
                 ensure!(
-                    is_void || findings.contains(&id[..8]),
+                    is_void || is_overlooked || names_dropped(&findings, &id),
                     Status,
                     "{:?} is dropped without a finding",
                     waiting.decision
@@ -332,6 +341,7 @@ impl Life {
                 Ok(())
             })?;
             self.order(&format!("key schedule-rotation {name} --end"))?.exits(self.done(Seal))?;
+            self.model.has_ended_schedule = true;
         }
         if has_rotated(self)? {
             self.model.add_version(name, key.newest().committee);
@@ -423,6 +433,11 @@ fn event(decision: Decision) -> Option<&'static str> {
         // The one is a claim of a use, and the other a further signature on a known decision.
         ApproveUse(_) | RenewMandate => return None,
     })
+}
+
+/// The status names the first eight dropped orders, and counts the others.
+pub(super) fn names_dropped(findings: &str, id: &str) -> bool {
+    findings.contains(&id[..8]) || findings.contains("more_orders_dropped")
 }
 
 fn number(value: &Value) -> usize {

@@ -31,6 +31,7 @@ impl Life {
         );
         self.outlast_short_wait()?;
         if is_quick {
+            self.eventually(Self::check_nothing_is_due)?;
             self.expect_in_effect(reversal);
             self.waiting.clear();
         }

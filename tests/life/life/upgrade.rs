@@ -21,6 +21,7 @@ impl Life {
     }
 
     pub(super) fn upgrade(&mut self, host: Host) -> Result {
+        self.eventually(Self::check_shares)?;
         let servers = match host {
             Host::Clients => vec![SERVER.into()],
             _ => homes(host, &self.model),

@@ -61,6 +61,10 @@ impl Model {
     /// Takes a decision that has all its signatures, and has not reached the nodes.
     pub(crate) fn leave_unsubmitted(&mut self, decision: Decision) {
         self.shelve(decision);
+        if let CancelDeletion(name) = decision {
+            self.key_mut(name).is_cancellation_signed = true;
+            self.note_later_gain(decision);
+        }
         let withdrawn = self.withdrawn(decision);
         self.doubts.extend(withdrawn);
         if let Some(copy) = &mut self.copy {
@@ -340,6 +344,7 @@ impl Key {
             is_disabled: false,
             deletion: None,
             is_deletion_agreed: false,
+            is_cancellation_signed: false,
             has_alias: false,
             is_exportable: scheme == Scheme::Decrypt && name != Name::Shop,
             export: None,
@@ -373,7 +378,7 @@ impl Key {
             Disable(_) => self.is_disabled = true,
             Enable(_) => self.is_disabled = false,
             Alias(_) => self.has_alias = true,
-            Delete(_) => self.deletion = Some(in_a_week),
+            Delete(_) => (self.deletion, self.is_cancellation_signed) = (Some(in_a_week), false),
             CancelDeletion(_) => (self.deletion, self.is_deletion_agreed) = (None, false),
             DeleteVersion(_) => self.versions[0].deletion = Some(in_a_week),
             Grant(_, grantee) => {

@@ -8,11 +8,8 @@ use crate::step::{
 impl Model {
     /// Takes a step without a cluster, and then what coordinators do by themselves.
     pub(crate) fn simulate(&mut self, step: Step) {
-        let had_mandate = self.mandate.is_some();
         self.foresee(step);
-        if had_mandate && self.mandate.is_none() {
-            self.release_joiner();
-        }
+        self.release_group_order();
     }
 
     /// Takes a step. Where a cluster has a choice, this takes one of its outcomes.
@@ -211,14 +208,16 @@ impl Model {
     /// Under the refresh rule, gives a running node its shares of the versions that were created without
     /// it. What holds that up now may end at any time, so then the model stops knowing.
     pub(super) fn complete(&mut self, node: Node) {
-        if !self.has_refresh_rule {
-            return;
-        }
         let before = self.clone();
         for key in self.keys.values_mut() {
             let can_move = key.export.is_none() && key.deletion.is_none();
             for version in key.versions.iter_mut().filter(|v| v.absentee == Some(node)) {
                 let nodes = version.committee.nodes;
+                // Members of the last release need no rule, but one upgraded member refuses without it.
+                let is_outdated = nodes.iter().all(|n| before.outdated.contains(&Host::Node(n)));
+                if !before.has_refresh_rule && !is_outdated {
+                    continue;
+                }
                 if can_move && nodes.is_within(before.running()) && !before.halts(nodes) {
                     version.holders = nodes;
                 } else {

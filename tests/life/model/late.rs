@@ -114,9 +114,10 @@ impl Model {
         !rivals.is_empty() && rivals.iter().all(ends) && !self.must_wait(decision)
     }
 
-    /// Puts into effect a joining that waited only because a mandate named the group, and returns it.
-    pub(crate) fn release_joiner(&mut self) -> Option<Decision> {
-        let is_free = |w: &Waiting| matches!(w.decision, Join(_)) && !self.must_wait(w.decision);
+    /// Puts into effect a change of the group that no longer gives anything, and returns it.
+    pub(crate) fn release_group_order(&mut self) -> Option<Decision> {
+        let is_free =
+            |w: &Waiting| matches!(w.decision, Join(_) | Leave(_)) && !self.must_wait(w.decision);
         let due = self.waiting.remove(self.waiting.iter().position(is_free)?);
         self.apply(due);
         Some(due.decision)

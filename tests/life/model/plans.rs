@@ -169,7 +169,9 @@ impl Model {
                 continue;
             }
             waits |= state.must_wait(decision);
-            plan.is_staged |= self.may_wait(decision);
+            // The approval rule of which a joiner gets a copy may be the plan's own.
+            plan.is_staged |=
+                self.may_wait(decision) || matches!(decision, Join(_)) && state.may_wait(decision);
             plan.decisions.push(decision);
             state.enact(decision);
         }

@@ -229,6 +229,13 @@ impl Model {
                 key.is_disabled |= key.deletion.take().is_some();
             }
         }
+        for key in self
+            .keys
+            .values_mut()
+            .filter(|key| source == Source::Backup && key.is_cancellation_signed)
+        {
+            key.is_disabled |= key.deletion.take().is_some();
+        }
         let is_mendable = matches!(source, Source::Disks(_)) && !recovery.losses.is_empty();
         self.before_loss = is_mendable.then(|| Rc::new(before));
         self.recovery = Some(recovery);

@@ -35,8 +35,11 @@ impl Model {
         match step {
             // Its coordinator reports a destroyed version as missing from a backup that began later.
             Inbox(StartBackups) | File(StartBackups) | Plan(StartBackups) if has_destroyed => false,
-            // Its plans fail once a schedule was removed.
+            // Its plans fail once a schedule was removed, and each removes one for a single version.
             Plan(Decision::EndRotation(_)) => false,
+            Plan(_) if self.has_ended_schedule || !self.due_schedules().is_empty() => false,
+            // It rotates a key that is scheduled for deletion.
+            Forbidden(Decision::Rotate(name)) if self.keys.contains_key(&name) => false,
             Inbox(decision)
             | File(decision)
             | Holder(decision)
