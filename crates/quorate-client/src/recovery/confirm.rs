@@ -209,6 +209,8 @@ impl Review {
         file.append(found.clone());
         let unexpired = Unexpired::new(recovery, &file);
         let late = LateFinds::new(&operator.cluster(), recovery, &found);
+        // Another operator's confirmation may have the whole order.
+        partly_signed.retain(|part| late.orders().all(|order| order.hash() != part.hash));
         let earlier = Earlier::read(&operator.cluster(), recovery, &sources.recoveries, found);
         let delivered = late.deliver(operator, recovery, &mut progress).await?;
 

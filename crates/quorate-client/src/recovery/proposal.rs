@@ -7,7 +7,11 @@ use crate::{
     ssh_agent::SshAgent,
     timing::now,
 };
-use quorate_board::{Notice, Posting, lasting::Lasting, owner};
+use quorate_board::{
+    Notice, Posting,
+    lasting::{Lasting, in_force_by},
+    owner,
+};
 use quorate_crypto::IdentityKey;
 use quorate_recovery::{
     Berth, Choices, Manifest, Origin, Plan, PlanError, Remains, VersionId, identifier,
@@ -299,6 +303,12 @@ fn check_owner_rule(plan: &Plan, file: &Remains) -> Result<Vec<Outside>, PlanErr
     let Some(own) = own.map_err(|error| PlanError::Rule(error.to_string()))? else {
         return Ok(Vec::new());
     };
+    // Former operators have ended the rule if the nodes have provably obeyed them.
+    let is_proven = |end: &Hash| survey.has_passed(end) == Some(true);
+    let acting = in_force_by(survey.cluster(), &Vec::from_iter(file.all()), now(), is_proven);
+    if !acting.iter().any(|posting| matches!(posting.notice(), Notice::OwnerRule(_))) {
+        return Ok(Vec::new());
+    }
     let unmoved = unmoved_under_rule(plan, file);
     let outside = plan.moves().iter().filter_map(|order| {
         let Action::Reshare(to) = &order.action else { return None };

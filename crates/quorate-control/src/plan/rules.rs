@@ -81,7 +81,7 @@ impl<'a> Planner<'a> {
                 continue;
             };
             // A line that time has overtaken must not stop the rest of its file.
-            if let Some(until) = new.until.filter(|until| *until < self.snapshot.now)
+            if let Some(until) = new.until.filter(|until| *until <= self.snapshot.now)
                 && self.is_over(prefix)
             {
                 self.remarks.push(Remark::ExpiredMandate(prefix.clone(), until));

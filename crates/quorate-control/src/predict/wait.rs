@@ -154,9 +154,12 @@ impl Snapshot {
         }
     }
 
-    /// Returns those who have a grant of a key. What waits counts as given.
+    /// Returns those who have a grant of a key. What waits counts as given, and so does what was vetoed.
     fn grantees(&self, key: &KeyName) -> Vec<Grantee> {
-        let announced = self.announced().filter_map(|action| match action {
+        let vetoed =
+            self.vetoed().filter_map(Decision::order).filter(|order| self.now <= order.expires_at);
+        let announced = self.announced().chain(vetoed.map(|order| &order.action));
+        let announced = announced.filter_map(|action| match action {
             Action::SetAccess(access) if access.name == *key => Some(access),
             _ => None,
         });
@@ -166,14 +169,18 @@ impl Snapshot {
 
     /// Returns those to whom the holders of some mandates can grant their keys.
     fn tenants(&self, is_concerned: impl Fn(&Mandate) -> bool) -> Vec<Grantee> {
-        // A veto leaves a mandate on the board, and nodes go on counting it.
-        let vetoed = self.waiting.iter().flatten().filter(|waiting| waiting.stage == Stage::Vetoed);
-        let vetoed = vetoed.filter_map(|waiting| mandate(waiting.decision.as_ref()?));
+        let vetoed = self.vetoed().filter_map(mandate);
         let mandates = self.held_mandates().chain(self.cooling_mandates()).chain(vetoed);
         let tenants = mandates.filter(|mandate| is_concerned(mandate)).flat_map(|mandate| {
             [Some(mandate.holder.clone()), mandate.grant_within.clone().map(Grantee::Group)]
         });
         tenants.flatten().collect()
+    }
+
+    /// Nodes go on counting these, since a veto may have missed their peers.
+    fn vetoed(&self) -> impl Iterator<Item = &Decision> {
+        let vetoed = self.waiting.iter().flatten().filter(|waiting| waiting.stage == Stage::Vetoed);
+        vetoed.filter_map(|waiting| waiting.decision.as_ref())
     }
 
     fn announced(&self) -> impl Iterator<Item = &Action> {

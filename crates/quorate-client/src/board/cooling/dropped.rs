@@ -2,7 +2,7 @@
 
 use super::{
     CoolingOff, Waiting,
-    redraft::{carry_over, has_change, value_before},
+    redraft::{carry_over, has_change},
 };
 use crate::{
     admin::{Admin, AdminError},
@@ -56,7 +56,7 @@ impl Admin<'_> {
             let order = order.order();
             let topic = Topic::subject(&order.action).unwrap_or(Topic::Clients);
             let history = self.operator.history(&[topic]).await?;
-            let before = value_before(order, &history);
+            let before = self.value_before(order, &history, state);
             let announced = others.iter().filter_map(|other| other.posting.as_ref()?.order());
             // Nodes also list an order whose withdrawals alone act.
             let applied = history.iter().filter(|other| other.hash() != dropped.order);

@@ -2,7 +2,7 @@
 //!
 //! An order states a whole value, so repeating it would undo the order that overtook it.
 
-use super::Waiting;
+use super::{CoolingOff, Waiting};
 use crate::admin::{
     Admin, AdminError,
     internal::{sort_group, sort_state},
@@ -39,7 +39,8 @@ impl Admin<'_> {
         let order = order.order();
         let (subject, _) = order.action.revises().ok_or_else(other_kind)?;
         let history = self.operator.history(Topic::subject(&order.action).as_slice()).await?;
-        let before = value_before(order, &history).ok_or_else(other_kind)?;
+        let state = self.operator.cooling_off().await?;
+        let before = self.value_before(order, &history, &state).ok_or_else(other_kind)?;
         let current = self.operator.current(&subject).await?;
         let value = carry_over([&before, &order.action], &current.value).ok_or_else(other_kind)?;
         if value == current.value && !current.is_forked() {
@@ -47,6 +48,26 @@ impl Admin<'_> {
         }
         let action = value.with_revision(current.next_revision());
         Ok(self.operator.draft_change(&current, action, self.life))
+    }
+
+    /// Returns the value that an order's signers saw. The withdrawals of other orders may have narrowed
+    /// it, and the order may give those back.
+    pub(super) fn value_before(
+        &self,
+        order: &Order,
+        history: &[VerifiedOrder],
+        state: &CoolingOff,
+    ) -> Option<Action> {
+        let merges = Lineage::from_order(order).map(|lineage| lineage.merges).unwrap_or_default();
+        let is_merged = |hash: &Hash| merges.contains(&prefix(hash));
+        let announced = state.orders.iter().filter(|other| is_merged(&other.order));
+        let listed = history.iter().filter(|other| is_merged(&other.hash())).cloned();
+        let merged = listed.chain(announced.filter_map(|other| self.verified(other)));
+        Some(
+            merged.fold(base_value(order, history)?, |value, other| {
+                meet(&value, &other.order().action)
+            }),
+        )
     }
 
     pub(super) fn verified(&self, waiting: &Waiting) -> Option<VerifiedOrder> {
@@ -58,17 +79,7 @@ impl Admin<'_> {
     }
 }
 
-/// Returns the value that an order's signers saw. `history` has its subject's orders, oldest first.
-pub(super) fn value_before(order: &Order, history: &[VerifiedOrder]) -> Option<Action> {
-    // The withdrawals of other orders may have narrowed it, and the order may give those back.
-    let merges = Lineage::from_order(order).map(|lineage| lineage.merges).unwrap_or_default();
-    let merged = history.iter().filter(|other| merges.contains(&prefix(&other.hash())));
-    Some(
-        merged
-            .fold(base_value(order, history)?, |value, other| meet(&value, &other.order().action)),
-    )
-}
-
+/// Returns the value that an order follows. `history` has its subject's orders, oldest first.
 fn base_value(order: &Order, history: &[VerifiedOrder]) -> Option<Action> {
     if order.predecessor != Hash::default() {
         let before = history.iter().find(|other| other.hash() == order.predecessor)?;
