@@ -125,10 +125,10 @@ impl Dealings {
             return Err(RecoveryError::AwaitsDealers);
         }
         // Operators repeat the run for a coordinator that was offline, perhaps rosters later.
-        let own = operator.identity().public();
-        if !recovery.cluster().roster().is_operator(&own)
-            && !operator.cluster().roster().is_operator(&own)
-        {
+        let (known, planned) = (operator.cluster(), recovery.cluster().roster());
+        let newest =
+            if known.roster().version > planned.version { known.roster() } else { planned };
+        if !newest.is_operator(&operator.identity().public()) {
             return Err(RecoveryError::NotOperator);
         }
         let (absent, mut warnings) =

@@ -16,6 +16,7 @@ use quorate_types::{
     VerifiedOrder,
     authority::{
         Lineage,
+        belief::is_by_newest_operators,
         lineage::prefix,
         meet::{effect, meet},
     },
@@ -63,6 +64,9 @@ impl Admin<'_> {
         let announced = state.orders.iter().filter(|other| is_merged(&other.order));
         let listed = history.iter().filter(|other| is_merged(&other.hash())).cloned();
         let merged = listed.chain(announced.filter_map(|other| self.verified(other)));
+        // An order also dismisses those of former operators, which have narrowed nothing.
+        let cluster = self.operator.cluster();
+        let merged = merged.filter(|other| is_by_newest_operators(&cluster, other));
         Some(
             merged.fold(base_value(order, history)?, |value, other| {
                 meet(&value, &other.order().action)
