@@ -16,8 +16,8 @@ use crate::decision::{Decided, Stamp};
 use quorate_board::approvals;
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, Cluster, CreateKey, Grantee, GroupName, KeyName, Millis, NodeIndex, PartyName, Revised,
-    Roster,
+    Action, Cluster, CreateKey, Grantee, GroupName, KeyName, Millis, NodeIndex, Order, PartyName,
+    Revised, Roster, mandate::Mandate,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,11 +55,15 @@ pub struct Snapshot {
     pub approvals: Known<Vec<Decided<approvals::Rule>>>,
     /// The mandates that have taken effect and were not ended, by prefix.
     pub mandates: Known<BTreeMap<KeyName, HeldMandate>>,
+    /// All mandates that nodes keep until their end, also vetoed and replaced ones.
+    pub posted_mandates: Vec<Mandate>,
     pub freezes: Known<Vec<Freeze>>,
     /// The newest backup order, which may be one that ends backups.
     pub backup: Known<Option<Backup>>,
     /// What cools off, was vetoed or was overtaken, oldest first.
     pub waiting: Known<Vec<Waiting>>,
+    /// The announced orders about grants, also those that have taken effect or never will.
+    pub announced_grants: Vec<Order>,
     /// What awaits signatures or its submission, oldest first.
     pub proposals: Known<Vec<Proposal>>,
     /// The order that last set or ended each rule and mandate.
@@ -98,9 +102,11 @@ impl Snapshot {
             rules: Err(Unknown::OutOfScope),
             approvals: Err(Unknown::OutOfScope),
             mandates: Err(Unknown::OutOfScope),
+            posted_mandates: Vec::new(),
             freezes: Err(Unknown::OutOfScope),
             backup: Err(Unknown::OutOfScope),
             waiting: Err(Unknown::OutOfScope),
+            announced_grants: Vec::new(),
             proposals: Err(Unknown::OutOfScope),
             decided: BTreeMap::new(),
             doubts: BTreeSet::new(),

@@ -7,10 +7,10 @@ use crate::{
 };
 use quorate_board::{
     Held, Notice, Section, Sheet, approvals,
-    cooling::{Stage, Stages, Waits, latest_vetoes},
+    cooling::{Stage, Stages, Waits, announced_order, latest_vetoes},
     hybrid, mandate, readers, refresh, rollback,
 };
-use quorate_types::{Format, Hash, KeyName, NodeIndex};
+use quorate_types::{Action, Format, Hash, KeyName, NodeIndex};
 use std::collections::BTreeMap;
 
 pub(super) fn assemble(snapshot: &mut Snapshot, reports: &Reports, quorums: &Quorums) {
@@ -29,12 +29,20 @@ pub(super) fn assemble(snapshot: &mut Snapshot, reports: &Reports, quorums: &Quo
     ]
     .map(&mut read);
     snapshot.freezes = freezes.and(requested(reports.freezes.as_ref()).cloned());
+    snapshot.announced_grants = (waiting.iter().flat_map(|tally| tally.postings.sheet.0.values()))
+        .filter_map(|held| announced_order(&held.posting))
+        .filter(|order| matches!(order.action, Action::SetAccess(_)))
+        .collect();
     snapshot.waiting = waiting.and(requested(reports.waiting.as_ref()).cloned());
     snapshot.proposals = inbox.and(requested(reports.proposals.as_ref()).cloned());
     snapshot.backup = requested(reports.backup.as_ref()).cloned();
     snapshot.rules =
         cooling.map(|tally| Rules { owner: reports.owner.clone(), ..tally.rules(snapshot) });
     snapshot.approvals = approvers.map(|tally| tally.approvals(snapshot));
+    snapshot.posted_mandates = (mandates.iter().flat_map(|tally| tally.postings.sheet.0.values()))
+        .filter(|held| held.confirmed.is_some())
+        .filter_map(|held| mandate::given(held).cloned())
+        .collect();
     snapshot.mandates = mandates.map(|tally| tally.mandates(snapshot));
 }
 

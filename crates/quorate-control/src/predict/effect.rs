@@ -22,6 +22,9 @@ impl Snapshot {
     /// Applies what a decision does on its arrival. Returns the milliseconds for which the rest waits.
     pub fn submit(&mut self, decision: &Decision) -> u64 {
         let (wait, stamp) = (self.wait(decision), decision.stamp);
+        if let Content::Notice(Notice::Mandate(mandate)) = &decision.value {
+            self.posted_mandates.push(mandate.clone());
+        }
         if wait == 0 {
             self.enact(decision);
             return 0;
@@ -31,6 +34,8 @@ impl Snapshot {
             Content::Notice(Notice::ApprovalRule(rule)) => self.demand_approvals(rule, stamp),
             _ => {}
         }
+        let grants = decision.order().filter(|order| matches!(order.action, Action::SetAccess(_)));
+        self.announced_grants.extend(grants.cloned());
         if let Ok(waiting) = &mut self.waiting {
             waiting.retain(|known| known.order != stamp.order);
             let decision = Some(decision.clone());
@@ -144,6 +149,7 @@ impl Snapshot {
             (Notice::EndMandate(end), Ok(mandates), _) => {
                 let is_ended = |m: &Mandate| m.prefix == end.prefix && m.revision <= end.revision;
                 mandates.retain(|_, held| !is_ended(&held.mandate));
+                self.posted_mandates.retain(|mandate| !is_ended(mandate));
                 self.overtake(
                     |d| matches!(&d.value, Content::Notice(Notice::Mandate(m)) if is_ended(m)),
                 );

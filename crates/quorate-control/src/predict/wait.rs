@@ -6,11 +6,11 @@
 use crate::{
     decision::{Content, Decision},
     diff::covers,
-    snapshot::{Setting, Snapshot},
+    snapshot::{Key, Setting, Snapshot},
 };
 use quorate_board::{
     Notice,
-    cooling::{Stage, Waits, can_give},
+    cooling::{Waits, can_give},
     widening::{is_weaker, loosens},
 };
 use quorate_recovery::{BackupOrder, Pause};
@@ -111,7 +111,7 @@ impl Snapshot {
         } else if self.tenants(|_| true).contains(&group) {
             waits.longest()
         } else {
-            waits.among(|key| self.grantees(key).contains(&group))
+            waits.among(|key| self.grantees(key, 0).contains(&group))
         }
     }
 
@@ -140,7 +140,16 @@ impl Snapshot {
         let group = Some(Grantee::Group(after.name.clone()));
         let rules = self.approvals.iter().flatten().filter(|rule| rule.value.grantee == group);
         let freed = rules.map(|rule| &rule.value.key).filter(|key| {
-            self.grantees(key).iter().chain(&self.tenants(|mandate| mandate.covers(key))).any(frees)
+            if self.state(key).and_then(|state| state.deletion).is_some_and(|at| at <= self.now) {
+                return false;
+            }
+            let applied = self.access(key).map_or(0, |access| access.revision);
+            // A node that knows neither a key's birth nor an order about its grants cannot tell.
+            if applied == 0 && self.keys.is_ok() && !self.key(key).is_some_and(Key::exists) {
+                return anybody_leaves || !leavers.is_empty();
+            }
+            let tenants = self.tenants(|mandate| mandate.covers(key));
+            self.grantees(key, applied).iter().chain(&tenants).any(frees)
         });
         freed.map(|key| waits.of(Some(key))).max().unwrap_or(0)
     }
@@ -154,13 +163,12 @@ impl Snapshot {
         }
     }
 
-    /// Returns those who have a grant of a key. What waits counts as given, and so does what was vetoed.
-    fn grantees(&self, key: &KeyName) -> Vec<Grantee> {
-        let vetoed =
-            self.vetoed().filter_map(Decision::order).filter(|order| self.now <= order.expires_at);
-        let announced = self.announced().chain(vetoed.map(|order| &order.action));
-        let announced = announced.filter_map(|action| match action {
-            Action::SetAccess(access) if access.name == *key => Some(access),
+    /// Returns those who have a grant of a key, or get one by an announced revision after `applied`.
+    /// Such an order counts until it expires, whatever has become of it.
+    fn grantees(&self, key: &KeyName, applied: u64) -> Vec<Grantee> {
+        let announced = self.announced_grants.iter().filter(|order| self.now <= order.expires_at);
+        let announced = announced.filter_map(|order| match &order.action {
+            Action::SetAccess(new) if new.name == *key && new.revision > applied => Some(new),
             _ => None,
         });
         let grants = announced.chain(self.access(key)).flat_map(|access| &access.grants);
@@ -169,18 +177,11 @@ impl Snapshot {
 
     /// Returns those to whom the holders of some mandates can grant their keys.
     fn tenants(&self, is_concerned: impl Fn(&Mandate) -> bool) -> Vec<Grantee> {
-        let vetoed = self.vetoed().filter_map(mandate);
-        let mandates = self.held_mandates().chain(self.cooling_mandates()).chain(vetoed);
+        let mandates = self.held_mandates().chain(&self.posted_mandates);
         let tenants = mandates.filter(|mandate| is_concerned(mandate)).flat_map(|mandate| {
             [Some(mandate.holder.clone()), mandate.grant_within.clone().map(Grantee::Group)]
         });
         tenants.flatten().collect()
-    }
-
-    /// Nodes go on counting these, since a veto may have missed their peers.
-    fn vetoed(&self) -> impl Iterator<Item = &Decision> {
-        let vetoed = self.waiting.iter().flatten().filter(|waiting| waiting.stage == Stage::Vetoed);
-        vetoed.filter_map(|waiting| waiting.decision.as_ref())
     }
 
     fn announced(&self) -> impl Iterator<Item = &Action> {

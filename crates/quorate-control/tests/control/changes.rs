@@ -224,6 +224,25 @@ fn version_widens_and_waits_if_it_is_more_exposed() {
 }
 
 #[test]
+fn withdrawn_grant_delays_joiners_until_it_expires() {
+    let (mut cluster, name, group) = (world::founded(), world::key_name(0), world::group_name(0));
+    let create = world::creation(name.clone(), world::committee(&[1, 2, 3], 2));
+    cluster.enact(&cluster.draft(Action::CreateKey(create)));
+    let rule = Notice::Rule(cooling::Rule { key: Some(name.clone()), wait: Millis::DAY });
+    cluster.enact(&cluster.decide(Content::Notice(rule)));
+    let access = |grants| Action::SetAccess(SetAccess { name: name.clone(), revision: 0, grants });
+    let grant = cluster.draft(access(vec![KeyGrant::new(Grantee::Group(group.clone()))]));
+    assert_eq!(cluster.submit(&grant), Millis::DAY);
+    cluster.pass_waits();
+    cluster.enact(&cluster.draft(access(Vec::new())));
+    let joined = SetGroup { members: vec![world::client(0)], ..SetGroup::initial(group) };
+    let join = cluster.draft(Action::SetGroup(joined));
+    assert_eq!(cluster.wait(&join), Millis::DAY);
+    cluster.now = grant.order().unwrap().expires_at.plus(1);
+    assert_eq!(cluster.wait(&join), 0);
+}
+
+#[test]
 fn later_backup_order_counts_and_widens_by_a_new_custodian() {
     cases(1, |rng| {
         let order = std::iter::repeat_with(|| world::backup(rng)).find(|b| b.generation.is_some());

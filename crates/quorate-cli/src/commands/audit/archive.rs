@@ -71,7 +71,14 @@ async fn lack_of(
     let size = match Box::pin(operator.client().former_log_size(&old.identity)).await {
         Ok(size) => size?,
         Err(unread) => {
-            let text = format!("the archive may lack a former identity's log: {}", unread.reason);
+            // An earlier release answers from its present log, which a liar could do too.
+            let advice = if unread.is_proven_fault {
+                "; if that node runs 0.1.1 or earlier, upgrade it and run this again"
+            } else {
+                ""
+            };
+            let text =
+                format!("the archive may lack a former identity's log: {}{advice}", unread.reason);
             return Some((log, Failure::with_code(code::ATTENTION, text)));
         }
     };

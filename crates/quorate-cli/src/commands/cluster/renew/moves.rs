@@ -243,9 +243,11 @@ impl Run {
                         other nodes or terms: quorate share reshare KEY. A lost key keeps it open \
                         until it is recovered, or destroyed by quorate key schedule-deletion KEY, with \
                         --version N if only some versions are lost";
+            let text = format!("{}\n{text}", self.stuck.join("\n"));
             return (!self.stuck.is_empty()).then(|| Failure::new(text));
         };
         let mut lines: Vec<_> = self.failures.iter().take(SHOWN).map(ToString::to_string).collect();
+        lines.extend(self.stuck.iter().cloned());
         let left = count(self.failures.len(), "key or mandate is", "keys or mandates are");
         if worst.code != code::WAITING {
             lines.push(WAYS_ON.into());
