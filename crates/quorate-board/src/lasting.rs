@@ -82,7 +82,9 @@ pub fn in_force_by(
     let (freezes, mandates) = (Freezes::new(&sheet), Mandates::new(&sheet));
     let (waits, approvals) = (longest_waits(&sheet, &passed), ended_approvals(&sheet, &passed));
     let hybrid = hybrid::in_force(&sheet, |hash| passed.contains(hash));
-    let refresh = refresh::in_force(&sheet, |hash| sheet.0[hash].posting.has_quorum());
+    // A refresh rule never waits, so it needs no word that it has passed.
+    let can_replace = |hash: &Hash| sheet.0[hash].posting.has_quorum() || is_proven(hash);
+    let refresh = refresh::in_force(&sheet, can_replace);
     let acts = |hash: &Hash, held: &Held| match held.posting.notice() {
         Notice::Freeze(_) => !freezes.is_lifted(hash),
         Notice::Rule(_) => waits.contains(hash),

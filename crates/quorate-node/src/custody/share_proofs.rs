@@ -4,7 +4,7 @@
 use super::Custody;
 use crate::{
     entropy,
-    lifecycle::{due, states, target::Target},
+    lifecycle::{due, states, target::Target, versions},
     local::Local,
     records::{self, Read, RecordError, Scan, tag, version_key, versions_prefix},
     sync::lock,
@@ -158,9 +158,12 @@ fn prove(local: &Local, query: &ShareQuery, asked: &[ShareId]) -> Read<ShareRepo
 fn is_deleted(local: &Local, id: &ShareId) -> Read<bool> {
     let state = states::held(&*local.store, &id.key)?.map(|order| order.state);
     let target = Target::version(&id.key, id.version);
+    let ordered = versions::ordered(&*local.store, &id.key, id.version)?;
     let of_version = match &state {
-        // A version that a recovery has brought back waits for another week.
-        Some(held) if is_hold_revision(held.revision) => {
+        // A version that a recovery has brought back waits for another week, also under later states.
+        Some(held)
+            if is_hold_revision(held.revision) || ordered.is_some_and(|o| o.is_recovered) =>
+        {
             due::scheduled(&*local.store, held, &target)?
         }
         other => other.as_ref().and_then(|state| target.stated(state)),

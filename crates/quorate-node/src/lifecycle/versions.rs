@@ -32,12 +32,15 @@ pub(crate) struct Ordered {
     pub(crate) at: Millis,
     /// Whether they stated it after an earlier time had come, which confirms that members are gone.
     pub(crate) is_confirmed: bool,
+    /// Whether a recovery's hold has stated it, which begins the wait anew.
+    pub(crate) is_recovered: bool,
 }
 
 impl Ordered {
     fn read(bytes: &[u8]) -> Read<Self> {
         let (at, rest) = bytes.split_first_chunk().ok_or(DAMAGED)?;
-        Ok(Self { at: Millis(u64::from_be_bytes(*at)), is_confirmed: rest == [1] })
+        let at = Millis(u64::from_be_bytes(*at));
+        Ok(Self { at, is_confirmed: rest == [1], is_recovered: rest == [2] })
     }
 }
 
@@ -198,8 +201,10 @@ pub(super) fn put(
     for (version, at) in listed {
         let is_confirmed = known.get(&version).is_some_and(|before| before.at <= issued_at);
         // A time in the past has only made room in the tag.
-        let is_confirmed = is_confirmed && at >= issued_at && !is_hold;
-        let value = [&at.0.to_be_bytes()[..], &[u8::from(is_confirmed)]].concat();
+        let is_confirmed = is_confirmed && at >= issued_at;
+        // A hold confirms nothing, and earlier releases read a 2 like a 0.
+        let origin = if is_hold { 2 } else { u8::from(is_confirmed) };
+        let value = [&at.0.to_be_bytes()[..], &[origin]].concat();
         batch = batch.put(Tree::Orders, version_key(tag::VERSION_DELETION, name, version), value);
         let due = due::due_at(store, name, at, arrival)?;
         batch = due::put_time(batch, due, &Target::version(name, version));

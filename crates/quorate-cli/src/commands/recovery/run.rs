@@ -170,7 +170,10 @@ impl Render for RunReport {
 
     fn ends(&self) -> Option<Failure> {
         let open = self.result.awaiting.len() + self.result.failed.len();
-        let text = format!("{} not back yet", count(open, "key version is", "key versions are"));
+        // A version that an earlier run has brought back fails too, if too few members prove it now.
+        let state =
+            if self.result.failed.is_empty() { "not back yet" } else { "not proven to be back" };
+        let text = format!("{} {state}", count(open, "key version is", "key versions are"));
         (open > 0).then(|| Failure::with_code(code::NO_QUORUM, text))
     }
 }
