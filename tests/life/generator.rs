@@ -6,6 +6,7 @@
 mod candidates;
 mod concurrency;
 mod edits;
+mod probes;
 mod procedures;
 
 use crate::{
@@ -103,12 +104,15 @@ impl Generator {
             Scheme::Rsa if seed % 18 >= 9 => Scheme::RsaOaep,
             scheme => scheme,
         };
+        let has_plans = seed % 5 >= 2;
         // These periods are prime to the others too.
         let extras = [
             (Extra::EarlierRelease, seed % 13 < 3),
             (Extra::SecondCoordinator, seed % 7 < 3),
             (Extra::Traffic, seed % 11 < 6),
             (Extra::Strict, seed % 17 < 8),
+            // A file would have to state the dates.
+            (Extra::ShortGrants, !has_plans),
         ];
         let extras = extras.into_iter().filter(|(_, has)| *has && seed >= FIRST_STAGED);
         let clients = [Party::Gateway, Party::Eve, Party::Issuer].map(Decision::AddClient);
@@ -118,7 +122,7 @@ impl Generator {
             is_about_access,
             themes,
             has_halts: seed % 4 == 3,
-            has_plans: seed % 5 >= 2,
+            has_plans,
             has_stages: seed >= FIRST_STAGED,
             vetoed: Vec::new(),
             queued: extras.map(|(extra, _)| Step::With(extra)).chain(clients).collect(),
@@ -155,6 +159,9 @@ impl Generator {
         let has_file = self.has_plans && model.recovery.is_none() && model.outdated.is_empty();
         if self.queued.is_empty() && has_file && self.rng.random_bool(0.25) {
             self.queued = self.work_on_file(model).into();
+        }
+        if self.queued.is_empty() && self.has_stages && self.rng.random_bool(0.15) {
+            self.queued = self.probe(model).into_iter().collect();
         }
         let step = self.queued.pop_front().unwrap_or_else(|| self.draw(model));
         let step = if self.has_stages { self.complicate(step, model) } else { step };

@@ -11,6 +11,7 @@ mod gateway;
 mod health;
 mod history;
 mod late;
+mod limits;
 mod machines;
 mod mistakes;
 mod orders;
@@ -220,6 +221,7 @@ impl Life {
                         self.world.is_strict = true;
                         Ok(())
                     }
+                    Extra::ShortGrants => Ok(()),
                     Extra::SecondCoordinator => self.add_coordinator(),
                     Extra::Traffic => self.start_traffic(),
                 }
@@ -297,6 +299,9 @@ impl Life {
         // The servers' regular work comes before the jump and after it, as it would in real time.
         for seconds in [6, hours * 3600, 6] {
             self.world.pass(seconds);
+        }
+        if hours == MONTH {
+            self.check_expired_statement()?;
         }
         self.open_applications()?;
         self.wait_for_nodes()

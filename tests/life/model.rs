@@ -1,6 +1,7 @@
 //! The reference model: which keys exist, where their shares are, who may use them, and what waits.
 //! It follows the manual, and uses no code of the product.
 
+mod circumstances;
 mod concurrency;
 mod decide;
 mod events;
@@ -51,6 +52,7 @@ pub(crate) struct Model {
     pub(crate) is_coordinator_away: bool,
     pub(crate) has_traffic: bool,
     is_strict: bool,
+    pub(crate) has_short_grants: bool,
     /// The machines that still have the last release.
     pub(crate) outdated: BTreeSet<Host>,
     /// The indices that were ever in the roster.
@@ -108,7 +110,7 @@ pub(crate) struct Model {
     pub(crate) has_ended_schedule: bool,
     pub(crate) mandate: Option<Mandate>,
     /// Operators have given a mandate, even one that waits or has ended.
-    has_had_mandate: bool,
+    pub(crate) has_had_mandate: bool,
     /// A mandate that names the group is on the board: one in force, or one that waits or was vetoed.
     is_group_mandated: bool,
     /// Some key has or had an approval rule.

@@ -2,9 +2,9 @@
 
 use crate::{
     generator::{FIRST_STAGED, foresee, themes},
-    model::{Model, Obstacle, Risk},
+    model::{Model, Obstacle, Risk, Version},
     run::setting,
-    step::{Course, Decision::*, Phase, Source, Stage, Step},
+    step::{Course, Decision::*, Grantee, Party, Phase, Source, Stage, Step, Target},
     world::is_earlier_release,
 };
 use std::collections::BTreeMap;
@@ -19,6 +19,12 @@ fn lives_reach_each_delicate_situation() {
 #[ignore = "ci"]
 fn trouble_comes_between_the_stages() {
     reach(FIRST_STAGED, staged_situations);
+}
+
+#[test]
+#[ignore = "long"]
+fn single_circumstances_decide() {
+    reach(FIRST_STAGED, probed_situations);
 }
 
 fn reach<const N: usize>(first: u64, situations: fn(Step, &Model) -> [(&'static str, bool); N]) {
@@ -43,6 +49,7 @@ fn list() {
         let mut reached = BTreeMap::new();
         for (number, (step, before)) in (1..).zip(foresee(model.clone(), seed, steps)) {
             let all = situations(step, &before).into_iter().chain(staged_situations(step, &before));
+            let all = all.chain(probed_situations(step, &before));
             for (name, _) in all.filter(|(_, holds)| *holds) {
                 reached.entry(name).or_insert(number);
             }
@@ -109,5 +116,34 @@ fn staged_situations(step: Step, before: &Model) -> [(&'static str, bool); 16] {
         ),
         ("late disk", is_late),
         ("clash of names", is_late && before.lost.iter().any(|name| !before.is_lost(*name))),
+    ]
+}
+
+fn probed_situations(step: Step, before: &Model) -> [(&'static str, bool); 5] {
+    let decision = match step {
+        Step::Inbox(decision) | Step::File(decision) | Step::Disturbed(decision, _) => {
+            Some(decision)
+        }
+        _ => None,
+    };
+    let joins = decision.is_some_and(|d| matches!(d, Join(_)) && before.must_wait(d));
+    let holder = Target::Client(Party::Ann);
+    let is_frozen_out = matches!(step, Step::Overreach(d)
+        if before.freezes.contains_key(&holder) && before.after(Thaw(holder)).is_possible(Step::Holder(d)));
+    let has_spare = |name, v: &Version| before.serving(name, v).count() > v.committee.threshold;
+    let is_older_short = before
+        .living()
+        .any(|(name, _, v)| !has_spare(name, v) && has_spare(name, before.keys[&name].newest()));
+    let has_short_grant = before.has_short_grants
+        && before.keys.values().any(|key| key.grants.contains(&Grantee::Eve));
+    [
+        (
+            "joiner waits for one key",
+            joins && !before.cooling.contains(&None) && !before.has_had_mandate,
+        ),
+        ("order of a frozen holder", is_frozen_out),
+        ("withdrawal without a proof", decision.is_some_and(|d| before.cannot_prove(d))),
+        ("older version without a spare", is_older_short),
+        ("grant expires", step == Step::Month && has_short_grant),
     ]
 }

@@ -69,6 +69,8 @@ impl Life {
         self.eventually(Self::check_status)?;
         self.eventually(Self::check_custody)?;
         self.eventually(Self::check_conditions)?;
+        self.check_contexts()?;
+        self.eventually(Self::check_exports)?;
         if self.has_had_reader {
             self.eventually(Self::check_reader)?;
         }

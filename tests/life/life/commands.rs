@@ -100,7 +100,11 @@ impl Life {
                 let is_new = key.is_some_and(|key| {
                     self.model.is_earlier_release || key.grants.iter().all(|g| g.caller().is_none())
                 });
-                let conditions = if is_new { CONDITIONS } else { "" };
+                let conditions = match to {
+                    Grantee::Eve if self.model.has_short_grants => "--days 39",
+                    _ if is_new => CONDITIONS,
+                    _ => "",
+                };
                 format!("key grant {name} {} {claim} {conditions}", grantee(to))
             }
             // Release 0.1.1 has only the long form.

@@ -164,6 +164,10 @@ impl Life {
         options
     }
 
+    fn has_all_witnesses(&self) -> bool {
+        !self.recovery().0.lacks_nodes && self.recoveries.len() == 1 && !self.past.has_retired()
+    }
+
     /// A restore lists an ended restriction again if a signer of its end has left.
     fn has_ended(&self, entry: &str) -> bool {
         let key = Name::ALL.into_iter().find(|name| entry.contains(&name.to_string()));
@@ -179,6 +183,8 @@ impl Life {
             _ if entry.starts_with("COOLING-OFF") => Setting::CoolingOff(key),
             _ if entry.starts_with("require hybrid") => Setting::HybridRule,
             _ if entry.starts_with("keys need one") => Setting::OwnerRule,
+            // The nodes that have acknowledged its end prove that, unless they have left.
+            _ if entry.starts_with("a refresh") && self.has_all_witnesses() => return false,
             _ if entry.starts_with("a refresh") => Setting::RefreshRule,
             Some(name) => Setting::Approval(name, scope),
             None => return false,

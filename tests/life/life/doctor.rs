@@ -3,9 +3,11 @@
 use super::Life;
 use crate::{
     failure::{Result, ensure},
-    step::Name,
+    model::Subject,
+    step::{Decision, Name},
     world::{list, text},
 };
+use quorate_client::Millis;
 use serde_json::Value;
 use std::fs;
 
@@ -62,6 +64,23 @@ impl Life {
             });
             ensure!(!advises_grant, Doctor, "{name} is disabled on purpose, and is to be granted");
         }
+        Ok(())
+    }
+
+    /// A fresh copy of the backup has a decision about access that was made since `begun`.
+    pub(super) fn check_backed_up(&self, decision: Decision, begun: Millis) -> Result {
+        use Subject::{Clients, Grants, Group, State};
+        let is_kept =
+            matches!(self.model.subjects(decision)[..], [Clients | Group | Grants(_) | State(_)]);
+        if !is_kept || !self.model.backs_up_keys() || self.model.living().next().is_none() {
+            return Ok(());
+        }
+        self.discard("probe")?;
+        // The planner's home must learn nothing by it that a restore would have as a further source.
+        let home = format!("operator-{}", self.model.operators[2]);
+        let copy = self.world.quorate(&home, "backup fetch probe").json();
+        let has_it = copy["state_at"].as_u64() >= Some(begun.0);
+        ensure!(has_it, Data, "the backup lacks {decision:?} of {}: {copy}", begun.0);
         Ok(())
     }
 

@@ -79,6 +79,8 @@ impl Life {
             [CancelDeletion(name), Enable(name), CloseExport(name), Grant(name, Grantee::Ann)]
                 .into_iter()
                 .chain(ends)
+                // Whether an expiring grant is renewed is for people to say.
+                .chain(model.has_short_grants.then_some(Ungrant(name, Grantee::Eve)))
         });
         let decisions = model.halted().iter().map(|node| Thaw(Target::Dealings(node)));
         // The status warns of a version until its date.
@@ -235,7 +237,7 @@ impl Life {
     fn finish_replacement(&self, advised: &str) -> Result {
         for home in self.homes(None) {
             let ran = self.world.quorate(&home, &format!("{advised} --yes"));
-            // The reason may name a rule, and the error does not repeat it.
+            // The reason may name a rule, also while the command awaits a signature.
             ensure!(!ran.stderr.contains("CANNOT FOLLOW"), Command, "{}", ran.stderr);
             if ran.may_stay_open(self.advised_codes())?.json()["done"] == true {
                 break;

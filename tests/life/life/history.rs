@@ -18,6 +18,12 @@ pub(super) struct Past {
     has_replaced: bool,
 }
 
+impl Past {
+    pub(super) fn has_retired(&self) -> bool {
+        self.has_renewed || self.has_replaced
+    }
+}
+
 impl Life {
     pub(super) fn note_freeze_by(&mut self, decision: Decision, author: &str) {
         // Nodes of the last release log no decision's text.
@@ -53,8 +59,7 @@ impl Life {
 
     /// Reads the archives and all disks, and ends the cluster.
     pub(super) fn check_history(&mut self) -> Result {
-        let Past { has_renewed, has_replaced, .. } = self.past;
-        let has_retired = has_renewed || has_replaced || !self.recoveries.is_empty();
+        let has_retired = self.past.has_retired() || !self.recoveries.is_empty();
         if !has_retired || self.model.is_earlier_release {
             return Ok(());
         }

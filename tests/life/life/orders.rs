@@ -8,7 +8,7 @@ use crate::{
         Decision::{self, *},
         Name, Step,
     },
-    world::{Process, Ran, list, text, users::MESSAGE},
+    world::{Process, Ran, list, text, time::now, users::MESSAGE},
 };
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 
@@ -26,6 +26,7 @@ impl Life {
         if waits && self.model.is_dealt(decision) {
             return self.deal_after_wait(decision);
         }
+        let begun = now();
         let (id, ran) = match step {
             Step::Holder(_) => {
                 (None, self.world.quorate("client", &self.holders_command(decision)?))
@@ -54,6 +55,9 @@ impl Life {
         if decision.is_roster() && !waits {
             self.follow_roster(decision, &submitter)?;
         }
+        if !waits && matches!(step, Step::Inbox(_) | Step::File(_)) {
+            self.eventually(|life| life.check_backed_up(decision, begun))?;
+        }
         self.dismiss_dropped()
     }
 
@@ -61,6 +65,9 @@ impl Life {
     pub(super) fn check_outcome(&self, ran: Ran, decision: Decision, waits: bool) -> Result<Ran> {
         let done = self.done(decision);
         match (waits, decision.is_posting()) {
+            (false, _) if self.model.cannot_prove(decision) && !self.model.is_earlier_release => {
+                ran.exits(&[UNPROVEN])
+            }
             (false, _) => ran.exits(done),
             (true, false) => ran.exits(&[WAITS]),
             // A rule that waits is on the board, which only strict mode does not count as done.

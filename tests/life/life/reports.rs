@@ -9,7 +9,7 @@ use crate::{
         Decision::{self, *},
         Grantee, Name, Nodes, Party,
     },
-    world::{list, text},
+    world::{list, text, time::now},
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,6 +151,7 @@ impl Life {
             Status,
             "the nodes, and those that serve, are {shown:?}"
         );
+        self.check_spares(&status)?;
         if model.has_owner {
             let rule = &self.read("cluster owner")?["owner"];
             let nodes =
@@ -217,6 +218,50 @@ impl Life {
             Status,
             "no finding names the paused mandate"
         );
+        Ok(())
+    }
+
+    /// A finding names each key of which some version has no spare share, or a member without one.
+    fn check_spares(&self, status: &Value) -> Result {
+        const SHORT: [&str; 3] = ["key_below_threshold", "key_read_only", "key_at_threshold"];
+        let model = &self.model;
+        for (name, key) in model.keys.iter().filter(|(_, key)| key.deletion.is_none()) {
+            let is_named = |code: &str| {
+                let mut found = list(&status["findings"]).filter(|finding| finding["code"] == code);
+                found.any(|f| list(&f["fields"]["keys"]).any(|key| *key == name.to_string()))
+            };
+            let is_short = SHORT.into_iter().any(is_named);
+            let mut has_spares = !key.scheme.is_hybrid();
+            for version in &key.versions {
+                let Committee { threshold, nodes } = version.committee;
+                has_spares &=
+                    version.deletion.is_none() && model.serving(*name, version).count() > threshold;
+                if version.deletion.is_some() || model.is_earlier_release {
+                    continue;
+                }
+                let unborn: Nodes = version.absentee.into_iter().collect();
+                let present = nodes.minus(version.replaced).minus(unborn.minus(version.holders));
+                ensure!(
+                    is_short || present.minus(model.away).count() > threshold,
+                    Status,
+                    "no finding says that {name} version {} has no spare share",
+                    version.number
+                );
+                ensure!(
+                    is_short
+                        || is_named("key_degraded")
+                        || nodes.minus(model.away).is_within(present),
+                    Status,
+                    "no finding says that a member lacks {name} version {}",
+                    version.number
+                );
+            }
+            ensure!(
+                !(is_short && has_spares),
+                Status,
+                "{name} has spare shares, and is called short"
+            );
+        }
         Ok(())
     }
 
@@ -393,9 +438,11 @@ impl Life {
             }
             None => grant["group"] == "web",
         };
+        let valid = list(&access["grants"])
+            .filter(|grant| grant["until"].as_u64().is_none_or(|end| now().0 < end));
         Ok(Grantee::ALL
             .into_iter()
-            .filter(|to| list(&access["grants"]).any(|grant| names(grant, *to)))
+            .filter(|to| valid.clone().any(|grant| names(grant, *to)))
             .collect())
     }
 }

@@ -2,8 +2,9 @@
 
 use super::{Hours, Key, MONTH, Model, Version, WAIT, Waiting};
 use crate::step::{
-    Course, Decision, Extra, Host, Name, Node, Nodes, Phase, Source, Stage, Step, Victim,
+    Course, Decision, Extra, Grantee, Host, Name, Node, Nodes, Phase, Source, Stage, Step, Victim,
 };
+use std::rc::Rc;
 
 impl Model {
     /// Takes a step without a cluster, and then what coordinators do by themselves.
@@ -29,6 +30,7 @@ impl Model {
                 }
             }
             Step::With(Extra::Strict) => self.is_strict = true,
+            Step::With(Extra::ShortGrants) => self.has_short_grants = true,
             Step::Upgrade(host) => self.upgrade(host),
             Step::Late(decision) => self.submit_late(decision),
             Step::Overdue => self.become_overdue(),
@@ -188,12 +190,23 @@ impl Model {
     /// A refresh under the rule leaves out the members that it can do without, or waits for them.
     pub(crate) fn pass_month(&mut self) {
         self.pass(MONTH);
+        self.end_short_grants();
         for key in self.keys.values_mut().filter(|_| self.has_refresh_rule) {
             for version in key.versions.iter_mut().filter(|version| version.absences > 0) {
                 version.holders = version.holders.minus(self.away).minus(key.frozen_at);
                 version.absentee = None;
             }
         }
+    }
+
+    /// They expire on all disks and in the backup too.
+    fn end_short_grants(&mut self) {
+        if !self.has_short_grants {
+            return;
+        }
+        self.keys.values_mut().for_each(|key| _ = key.grants.remove(&Grantee::Eve));
+        self.copy.iter_mut().for_each(|copy| copy.end_short_grants());
+        self.before_loss.iter_mut().for_each(|then| Rc::make_mut(then).end_short_grants());
     }
 
     /// Returns whether the rule refreshes a version that is due; `None` if it may.

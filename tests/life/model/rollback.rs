@@ -3,7 +3,7 @@
 use super::Model;
 use crate::step::{
     Decision::{self, *},
-    Name, Party, Scope, Step,
+    Grantee, Name, Party, Scope, Step,
 };
 
 impl Model {
@@ -16,6 +16,8 @@ impl Model {
             && self.away.count() <= 1
             && !self.is_earlier_release;
         let reversal = match withdrawal {
+            // The new grant would end later than the old one.
+            Ungrant(_, Grantee::Eve) if self.has_short_grants => return None,
             // Before a key's first order about access, only its holders know what it has granted.
             Ungrant(name, to) if name != Name::Shop => {
                 let key = self.keys.get(&name)?;

@@ -76,11 +76,18 @@ pub(crate) enum Extra {
     Traffic,
     /// Commands exit with 0 only for what is in effect.
     Strict,
+    /// Each grant for `Eve` expires within forty days.
+    ShortGrants,
 }
 
 impl Extra {
-    pub(crate) const ALL: [Self; 4] =
-        [Self::EarlierRelease, Self::SecondCoordinator, Self::Traffic, Self::Strict];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::EarlierRelease,
+        Self::SecondCoordinator,
+        Self::Traffic,
+        Self::Strict,
+        Self::ShortGrants,
+    ];
 }
 
 /// A machine whose programs are upgraded together.

@@ -83,6 +83,13 @@ pub(crate) fn home(user: User) -> String {
 }
 
 impl Data {
+    /// Returns whether a client can decrypt a new ciphertext that has no context.
+    pub(crate) async fn opens_without_context(&self, client: &Client) -> bool {
+        let none = &EncryptionContext::default();
+        let Ok(sealed) = client.encrypt(&self.key, MESSAGE, none).await else { return false };
+        client.decrypt(&sealed, none).await.is_ok()
+    }
+
     /// Uses the key, and returns whether the result is right. The first use stores the data.
     pub(crate) async fn open(&mut self, client: &Client, scheme: Scheme) -> Result<bool, Error> {
         let has_context = matches!(scheme, Scheme::Decrypt | Scheme::Hybrid);

@@ -1,0 +1,731 @@
+//! Replays the files of `steps/`, each of which has once shown a fault of the product or of the model.
+
+use crate::{generator, model, run};
+use std::{fs, path::PathBuf};
+
+#[test]
+#[ignore = "long"]
+fn advice_ends_a_schedule_that_recovery_skipped() {
+    passes("skipped");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_forbidden_schedule_stops_no_move() {
+    passes("forbidden");
+}
+
+#[test]
+#[ignore = "long"]
+fn all_operators_roll_a_withdrawal_back() {
+    passes("rollback");
+}
+
+#[test]
+#[ignore = "long"]
+fn returning_node_waits_for_the_owners_end() {
+    passes("owner-end-missed");
+}
+
+#[test]
+#[ignore = "long"]
+fn file_that_omits_a_paused_backup_applies() {
+    passes("spent-backup");
+}
+
+#[test]
+#[ignore = "long"]
+fn owners_rule_outlasts_new_identities() {
+    passes("owner");
+}
+
+#[test]
+#[ignore = "long"]
+fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
+    passes("renewed");
+}
+
+#[test]
+#[ignore = "long"]
+fn key_born_without_a_node_is_completed() {
+    passes("absent");
+}
+
+#[test]
+#[ignore = "long"]
+fn files_bring_back_what_a_rescue_ended() {
+    passes("planned");
+}
+
+#[test]
+#[ignore = "long"]
+fn rsa_ciphertexts_outlast_renewal_and_restore() {
+    passes("rsa");
+}
+
+#[test]
+#[ignore = "ci"]
+fn refresh_rule_completes_a_holders_key() {
+    passes("holder-completed");
+}
+
+#[test]
+#[ignore = "ci"]
+fn holders_key_awaits_an_ordered_repair() {
+    passes("holder-repaired");
+}
+
+#[test]
+#[ignore = "ci"]
+fn veto_of_a_move_stops_its_schedule() {
+    passes("vetoed-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn veto_of_a_move_stops_a_rescued_schedule() {
+    passes("vetoed-move-rescued");
+}
+
+#[test]
+#[ignore = "ci"]
+fn mandate_follows_a_renewal_without_waiting() {
+    passes("renewed-mandate");
+}
+
+#[test]
+#[ignore = "long"]
+fn lifted_freeze_stays_lifted_after_recoveries() {
+    passes("lifted-freeze");
+}
+
+#[test]
+#[ignore = "long"]
+fn gain_awaits_the_proof_of_its_rule() {
+    passes("unproven-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_disks_revive_no_ended_rule() {
+    passes("late-ended-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn renewal_after_a_recovery_minds_a_frozen_member() {
+    passes("recovered-frozen");
+}
+
+#[test]
+#[ignore = "long"]
+fn new_node_revives_no_destroyed_key() {
+    passes("destroyed");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_drops_restrictions_that_had_ended() {
+    passes("ended-restrictions");
+}
+
+#[test]
+#[ignore = "ci"]
+fn blocked_key_holds_up_no_restriction() {
+    passes("blocked-key");
+}
+
+#[test]
+#[ignore = "ci"]
+fn plans_work_after_a_removed_schedule() {
+    passes("removed-schedule");
+}
+
+#[test]
+#[ignore = "ci"]
+fn backup_of_no_key_is_not_safe() {
+    passes("empty-backup");
+}
+
+#[test]
+#[ignore = "long"]
+fn reader_is_warned_like_an_operator() {
+    passes("reader-doctor");
+}
+
+#[test]
+#[ignore = "long"]
+fn staged_grant_follows_the_proof_of_its_approval_rule() {
+    passes("staged-outage");
+}
+
+#[test]
+#[ignore = "long"]
+fn signers_are_warned_of_a_halted_node_that_is_offline() {
+    passes("silent-halted-node");
+}
+
+#[test]
+#[ignore = "long"]
+fn confirmation_misses_no_withdrawal_that_was_applied() {
+    passes("regranted-in-recovery");
+}
+
+#[test]
+#[ignore = "long"]
+fn guards_run_again_after_the_wait() {
+    passes("guarded-renewal");
+}
+
+#[test]
+#[ignore = "ci"]
+fn terms_follow_the_replacement_of_a_node() {
+    passes("travelling-terms");
+}
+
+#[test]
+#[ignore = "long"]
+fn stuck_renewal_has_a_way_forward() {
+    passes("stuck-renewal");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_disk_brings_a_lost_key_back() {
+    passes("late-disk");
+}
+
+#[test]
+#[ignore = "long"]
+fn backup_of_an_earlier_roster_is_restored() {
+    passes("earlier-roster");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_has_the_absences_of_its_backup() {
+    passes("restored-absences");
+}
+
+#[test]
+#[ignore = "long"]
+fn recovered_rsa_key_keeps_its_absences() {
+    passes("recovered-rsa");
+}
+
+#[test]
+#[ignore = "long"]
+fn unfinished_reshare_excuses_no_missing_spare() {
+    passes("stalled-spare");
+}
+
+#[test]
+#[ignore = "long"]
+fn creation_after_the_backup_reserves_no_name() {
+    passes("unborn-restored");
+}
+
+#[test]
+#[ignore = "long"]
+fn mistyped_backup_outlasts_a_recovery() {
+    passes("mistyped-recovered");
+}
+
+#[test]
+#[ignore = "long"]
+fn due_deletion_stops_no_replacement() {
+    passes("due-deletion-replaced");
+}
+
+#[test]
+#[ignore = "long"]
+fn grant_that_a_rival_cuts_is_a_finding() {
+    passes("cut-by-rival");
+}
+
+#[test]
+#[ignore = "long"]
+fn freeze_of_a_former_operator_outlasts_two_recoveries() {
+    passes("frozen-twice-recovered");
+}
+
+#[test]
+#[ignore = "long"]
+fn replacement_renews_a_paused_mandate() {
+    passes("paused-mandate-follows");
+}
+
+#[test]
+#[ignore = "long"]
+fn joiners_temporary_rule_ends_with_the_next_apply() {
+    passes("guarded-joiner");
+}
+
+#[test]
+#[ignore = "long"]
+fn rsa_rotation_outlasts_its_cooling_off() {
+    passes("rsa-cooled");
+}
+
+#[test]
+#[ignore = "long"]
+fn second_of_two_lost_keys_of_one_name_returns() {
+    passes("twice-lost");
+}
+
+#[test]
+#[ignore = "long"]
+fn key_that_awaits_deletion_is_refreshed_but_not_rotated() {
+    passes("awaits-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn author_withdraws_a_stale_removal_of_an_operator() {
+    passes("stale-removal");
+}
+
+#[test]
+#[ignore = "long"]
+fn rescue_reads_a_former_home() {
+    passes("former-home");
+}
+
+#[test]
+#[ignore = "long"]
+fn feed_skips_no_order_after_a_recovery() {
+    passes("recovered-feed");
+}
+
+#[test]
+#[ignore = "long"]
+fn history_outlives_renewals_replacement_and_restore() {
+    passes("history");
+}
+
+#[test]
+#[ignore = "ci"]
+fn coordinators_and_gateway_follow_a_recovery() {
+    passes("failover");
+}
+
+#[test]
+#[ignore = "long"]
+fn returning_coordinator_gets_the_roster_of_a_recovery() {
+    passes("missed-recovery");
+}
+
+#[test]
+#[ignore = "long"]
+fn replaced_rule_reaches_no_new_node() {
+    passes("replaced-rule");
+}
+
+#[test]
+#[ignore = "ci"]
+fn late_orders_act_only_if_they_are_current() {
+    passes("late");
+}
+
+#[test]
+#[ignore = "long"]
+fn overtaken_orders_are_findings() {
+    passes("overtaken");
+}
+
+#[test]
+#[ignore = "long"]
+fn cluster_of_the_last_release_is_upgraded_and_restored() {
+    passes("upgrade");
+}
+
+#[test]
+#[ignore = "long"]
+fn strict_mode_admits_what_it_cannot_know() {
+    passes("strict-recoveries");
+}
+
+#[test]
+#[ignore = "long"]
+fn owners_rule_awaits_the_own_nodes() {
+    passes("own-nodes-offline");
+}
+
+#[test]
+#[ignore = "long"]
+fn home_believes_the_owners_end_from_two_own_nodes() {
+    passes("owner-end-unheard");
+}
+
+#[test]
+#[ignore = "long"]
+fn overdue_deletion_needs_consent_to_a_replacement() {
+    passes("overdue-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_a_sealed_grant() {
+    passes("sealed-gain");
+}
+
+#[test]
+#[ignore = "long"]
+fn operators_drop_a_joiners_rule_in_a_recovery() {
+    passes("guard-recovered");
+}
+
+#[test]
+#[ignore = "long"]
+fn outages_leave_reports_incomplete() {
+    passes("offline-dealer");
+}
+
+#[test]
+#[ignore = "long"]
+fn grant_of_a_new_disabled_key_waits() {
+    passes("new-disabled-key");
+}
+
+#[test]
+#[ignore = "ci"]
+fn plan_sees_a_key_whose_chain_a_recovery_began_anew() {
+    passes("unchained");
+}
+
+#[test]
+#[ignore = "long"]
+fn recovery_ends_although_a_version_is_destroyed() {
+    passes("unchained-schedule");
+}
+
+#[test]
+#[ignore = "long"]
+fn custody_has_the_grants_that_a_restore_brings_back() {
+    passes("lost-pin");
+}
+
+#[test]
+#[ignore = "long"]
+fn end_of_a_mandate_ends_a_joiners_wait() {
+    passes("released-joiner");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_leaves_the_rules_of_a_deleted_key() {
+    passes("deleted-key-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_defers_a_removal_until_its_substitute_acts() {
+    passes("deferred-ungrant");
+}
+
+#[test]
+#[ignore = "long"]
+fn crashed_plan_waits_for_its_own_cooling_off() {
+    passes("crash-begins-cooling-off");
+}
+
+#[test]
+#[ignore = "long"]
+fn joiner_is_guarded_by_an_earlier_rule() {
+    passes("guard-of-old-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_vetoes_no_grant_of_a_revoked_client() {
+    passes("grant-for-revoked");
+}
+
+#[test]
+#[ignore = "long"]
+fn gain_awaits_the_proof_of_any_restriction() {
+    passes("gain-after-unproven-end");
+}
+
+#[test]
+#[ignore = "long"]
+fn first_owners_rule_needs_its_own_nodes() {
+    passes("first-owner-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn overtaken_end_of_backups_is_not_advised() {
+    passes("overtaken-backup-stop");
+}
+
+#[test]
+#[ignore = "long"]
+fn later_operator_repeats_a_recovery() {
+    passes("later-operator-repeats-run");
+}
+
+#[test]
+#[ignore = "long"]
+fn few_disks_list_an_ended_rule_again() {
+    passes("ended-rule-few-disks");
+}
+
+#[test]
+#[ignore = "long"]
+fn destroyed_key_counts_for_the_highest_threshold() {
+    passes("destroyed-threshold");
+}
+
+#[test]
+#[ignore = "long"]
+fn unproven_group_leaves_its_keys_in_doubt() {
+    passes("joined-and-left");
+}
+
+#[test]
+#[ignore = "long"]
+fn rescue_disables_a_key_whose_deletion_is_unproven() {
+    passes("rescued-overdue-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn confirmation_without_keys_to_enable_is_complete() {
+    passes("confirm-without-keys");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_disables_a_version_whose_deletion_is_unproven() {
+    passes("restored-deleted-version");
+}
+
+#[test]
+#[ignore = "long"]
+fn continued_renewal_overtakes_a_waiting_move() {
+    passes("sequel-overtakes-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn advice_for_several_keys_can_be_followed() {
+    passes("two-restored-rsa-keys");
+}
+
+#[test]
+#[ignore = "long"]
+fn new_node_gets_the_owners_rule_from_enough_peers() {
+    passes("newcomer-without-peers");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_node_takes_an_expired_order_from_its_peers() {
+    passes("expired-at-late-node");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_node_follows_a_new_owners_rule() {
+    passes("owner-named-again");
+}
+
+#[test]
+#[ignore = "long"]
+fn two_late_nodes_count_their_own_wait() {
+    passes("two-late-nodes");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_withdrawal_outlives_a_roster() {
+    passes("late-withdrawal");
+}
+
+#[test]
+#[ignore = "long"]
+fn vetoed_grant_still_delays_a_joiner() {
+    passes("vetoed-grant-counts");
+}
+
+#[test]
+#[ignore = "long"]
+fn lone_own_node_is_released_by_its_administrator() {
+    passes("lone-own-node");
+}
+
+#[test]
+#[ignore = "long"]
+fn destroyed_keys_rule_delays_no_removal() {
+    passes("rule-of-destroyed-key");
+}
+
+#[test]
+#[ignore = "long"]
+fn copy_of_a_rule_is_shown_as_its_own_change() {
+    passes("shown-guard");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_leaves_a_schedule_on_its_committee() {
+    passes("schedule-left-behind");
+}
+
+#[test]
+#[ignore = "long"]
+fn removal_of_a_revoked_issuer_waits() {
+    passes("revoked-issuer-leaves");
+}
+
+#[test]
+#[ignore = "long"]
+fn signers_see_the_wait_for_a_vetoed_mandate() {
+    passes("vetoed-mandate-delays");
+}
+
+#[test]
+#[ignore = "long"]
+fn removal_awaits_the_proof_of_its_guard() {
+    passes("unproven-guard-of-leaver");
+}
+
+#[test]
+#[ignore = "long"]
+fn proposer_gives_up_a_partial_withdrawal() {
+    passes("partial-withdrawal");
+}
+
+#[test]
+#[ignore = "long"]
+fn adopted_key_keeps_its_cooling_off() {
+    passes("namesakes-cooling-off");
+}
+
+#[test]
+#[ignore = "long"]
+fn rescue_brings_an_overdue_version_back() {
+    passes("rescued-overdue-version");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_a_later_cancellation() {
+    passes("cancelled-after-backup");
+}
+
+#[test]
+#[ignore = "long"]
+fn name_stays_reserved_after_a_destruction() {
+    passes("reserved-after-destruction");
+}
+
+#[test]
+#[ignore = "long"]
+fn advice_names_the_rule_that_stops_it() {
+    passes("rule-stops-replacement");
+}
+
+#[test]
+#[ignore = "long"]
+fn last_release_completes_a_version_without_a_rule() {
+    passes("upgrade-absentee");
+}
+
+#[test]
+#[ignore = "long"]
+fn last_release_lists_a_destroyed_key_as_pending() {
+    passes("upgrade-destroyed");
+}
+
+#[test]
+#[ignore = "long"]
+fn later_recovery_reserves_a_freed_name() {
+    passes("freed-name-reserved");
+}
+
+#[test]
+#[ignore = "long"]
+fn former_operators_withdrawal_keeps_a_key_disabled() {
+    passes("vetoed-swap-rescued");
+}
+
+#[test]
+#[ignore = "long"]
+fn whole_withdrawal_supersedes_its_partial_copy() {
+    passes("whole-and-partial");
+}
+
+#[test]
+#[ignore = "long"]
+fn late_find_needs_another_confirmation() {
+    passes("late-find-confirmed");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_doubts_a_deletion_with_a_signed_cancellation() {
+    passes("signed-cancellation");
+}
+
+#[test]
+#[ignore = "long"]
+fn veto_of_a_plan_spares_a_waiting_move() {
+    passes("plan-beside-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn waiting_grant_brings_a_guard_for_a_joiner() {
+    passes("guard-of-waiting-grant");
+}
+
+#[test]
+#[ignore = "long"]
+fn guard_of_a_plans_own_rule_ends_later() {
+    passes("guard-of-first-rule");
+}
+
+#[test]
+#[ignore = "long"]
+fn joiner_waits_no_longer_without_a_grant() {
+    passes("ungrant-frees-joiner");
+}
+
+#[test]
+#[ignore = "long"]
+fn revoked_leaver_waits_no_longer() {
+    passes("revocation-frees-leaver");
+}
+
+#[test]
+#[ignore = "long"]
+fn dropped_regrant_is_a_finding() {
+    passes("dropped-regrant");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_the_proven_end_of_the_owners_rule() {
+    passes("owner-ended-by-leaver");
+}
+
+#[test]
+fn kept_steps_are_possible() {
+    for file in fs::read_dir(kept_steps()).unwrap() {
+        let (file, mut model) = (file.unwrap().path(), model::Model::new());
+        for line in run::read(&file) {
+            let step = generator::parse(&line, &model);
+            model.simulate(step.unwrap_or_else(|| panic!("{}: {line}", file.display())));
+        }
+    }
+}
+
+fn passes(name: &str) {
+    run::replay(&kept_steps().join(format!("{name}.steps")), 0);
+}
+
+fn kept_steps() -> PathBuf {
+    quorate_tests::repository().join("tests/life/steps")
+}
