@@ -136,6 +136,8 @@ pub(crate) struct Key {
     pub(crate) scheme: Scheme,
     pub(crate) versions: Vec<Version>,
     pub(crate) grants: BTreeSet<Grantee>,
+    /// A grant for `Eve` has expired, and no order has withdrawn it.
+    pub(crate) has_lapsed_grant: bool,
     /// The grantees of announced orders, with their expiry. A veto may have missed a node.
     announced: BTreeMap<Grantee, Hours>,
     /// Those of them that no order in effect has followed.
@@ -192,6 +194,8 @@ pub(crate) struct Version {
     pub(crate) replaced: Nodes,
     /// Those of them that were renewed, and keep their share beside the former identity.
     in_former_homes: Nodes,
+    /// A recovery has brought it back after the date of its deletion.
+    pub(crate) was_overdue: bool,
     pub(crate) deletion: Option<Hours>,
 }
 
@@ -230,6 +234,8 @@ pub(crate) struct Waiting {
     pub(crate) is_contested: bool,
     /// It is a mandate, and names an identity that has left meanwhile.
     is_stranded: bool,
+    /// Its author's release keeps a version's allowed absences.
+    keeps_absences: bool,
 }
 
 /// What a decision changes.

@@ -3,7 +3,7 @@
 
 use crate::snapshot::{Key, Known, Snapshot};
 use quorate_board::freeze::Target;
-use quorate_types::{CreateKey, KeyName, KeyVersion, NodeIndex};
+use quorate_types::{CreateKey, KeyName, KeyVersion, NodeIndex, SetKeyState};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is known of a renewal beside the snapshot.
@@ -45,7 +45,14 @@ pub fn concerns<'s>(
     snapshot.freezes.as_ref().map_err(Clone::clone)?;
     let mut found = BTreeMap::<_, BTreeSet<_>>::new();
     for (name, key) in snapshot.keys.as_ref().map_err(Clone::clone)? {
-        let versions = key.versions.values().filter(|version| version.exists).map(|v| &v.terms);
+        let state = snapshot.state(name);
+        let dates = state.map(SetKeyState::version_deletions).unwrap_or_default();
+        // Nodes keep the records of a destroyed version, which no longer moves.
+        let is_kept = |terms: &&CreateKey| {
+            let ends = [state.and_then(|state| state.deletion), dates.get(&terms.version).copied()];
+            ends.into_iter().flatten().all(|end| snapshot.now < end)
+        };
+        let versions = key.versions.values().filter(|v| v.exists).map(|v| &v.terms).filter(is_kept);
         for terms in versions.filter(|terms| terms.committee.member(renewal.node).is_some()) {
             for concern in about_version(snapshot, renewal, key, terms) {
                 found.entry(concern).or_default().insert(name);

@@ -4,7 +4,7 @@ use super::{Life, orders::UNPROVEN};
 use crate::{
     failure::Result,
     model::{Subject, WEEK},
-    step::{Decision, Name, Party, Phase, Scope, Setting, Source, Step},
+    step::{Decision, Grantee, Name, Party, Phase, Scope, Setting, Source, Step},
     world::{Ran, list, text},
 };
 use serde_json::Value;
@@ -199,21 +199,25 @@ impl Life {
             match subject {
                 Subject::Grants(name) if self.model.keys.contains_key(&name) => {
                     let granted = self.granted(name)?;
-                    self.model.key_mut(name).grants.retain(|to| granted.contains(to));
+                    let access = self.read(&format!("key access {name}"))?;
+                    let names_eve = list(&access["grants"]).any(|grant| grant["client"] == "eve");
+                    let key = self.model.key_mut(name);
+                    key.grants.retain(|to| granted.contains(to));
+                    key.has_lapsed_grant = names_eve && !granted.contains(&Grantee::Eve);
                 }
                 Subject::State(name) if self.model.keys.contains_key(&name) => {
                     let listed = self.read(&format!("key list --prefix {name}"))?;
                     let state = self.read(&format!("key show {name}"))?["state"].take();
                     let has_deletion = list(&state["version_deletions"]).next().is_some();
                     let (now, key) = (self.model.now, self.model.key_mut(name));
-                    key.is_disabled |= listed[0]["state"] == "disabled";
+                    // The list has the state of the newest version, which may be the first.
+                    let lacks_first = list(&state["disabled"]).any(|v| *v == 1);
+                    key.is_disabled |= listed[0]["state"] == "disabled" && !lacks_first;
                     if has_deletion {
                         key.versions[0].deletion.get_or_insert(now + WEEK);
                     }
                     // An unproven deletion only disables its version. Operators keep that version.
-                    if key.versions[0].deletion.is_none()
-                        && list(&state["disabled"]).any(|v| *v == 1)
-                    {
+                    if key.versions[0].deletion.is_none() && lacks_first {
                         let enabled = self.order(&format!("key enable {name} --version 1"))?;
                         enabled.exits(self.done(Decision::Seal))?;
                     }

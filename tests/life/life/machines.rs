@@ -84,7 +84,8 @@ impl Life {
                 let ran = life.world.quorate(&life.operator(), &line);
                 ensure!(!ran.misses_coordinator(), Command, "it is still missed: {ran:?}");
                 // It proves each version's shares again, for which it needs as many nodes as before.
-                let has_shares = life.model.most_missing() == life.model.away.count();
+                let has_shares = life.model.most_missing() == life.model.away.count()
+                    && !life.model.may_doubt_deletion();
                 ran.exits(if has_shares && life.model.can_run_recovery() {
                     &[0]
                 } else {
@@ -117,7 +118,13 @@ impl Life {
     pub(super) fn erase(&mut self, node: Node) -> Result {
         let mut line = format!("quorate-node erase-former --home node-{node}");
         if self.model.successors().has(node) {
-            return self.world.run(&line).exits(&[1]).map(drop);
+            // A former home without a share has nothing to lose.
+            let codes: &[i32] = if self.model.needs_former_home(node) { &[1] } else { &[0, 1] };
+            if self.world.run(&line).exits(codes)?.code == 1 {
+                return Ok(());
+            }
+            self.model.unerased = self.model.unerased.without(node);
+            return self.check_renewed_history();
         }
         line.extend(self.model.keys_gone_from(node).map(|name| format!(" --abandon {name}")));
         self.model.foresee(Step::Erase(node));

@@ -77,9 +77,20 @@ impl Life {
         if plan.decisions.contains(&StartBackups) {
             self.generation = self.steps.len();
         }
+        // The end of an approval rule awaits a joiner that gets a copy of the group's rule.
+        let awaits_joiner = matches!(plan.decisions[..], [EndApproval(name, Scope::Everybody)]
+            if self.model.keys[&name].approvals.contains(&Scope::Group))
+            && self.model.waiting.iter().any(|waiting| matches!(waiting.decision, Join(_)))
+            && self.model.is_possible(Step::Wait);
         let mut is_proven = true;
         match course {
             Course::Crash(node) => self.approve_during_crash(&plan, node)?,
+            _ if awaits_joiner => {
+                self.apply_as(1).exits(&[self.done_by_all(), &[WAITS]].concat())?;
+                self.act(Step::Wait)?;
+                plan.is_staged = true;
+                self.see_through(&plan)?;
+            }
             _ if plan.is_staged => {
                 self.apply_as(1).exits(&[self.done_by_all(), &[WAITS]].concat())?;
                 self.eventually(|life| life.check_interim(&plan))?;

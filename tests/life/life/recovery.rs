@@ -164,12 +164,13 @@ impl Life {
             self.model
                 .void(|name, v| recovery.destroyed.contains(&v.birth) && !is_saved(name, v.number));
         }
+        self.model.void(|name, v| v.was_overdue && !is_saved(name, v.number));
         // A version that comes back awaits its deletion for another week.
         let now = self.model.now;
         for (name, key) in &mut self.model.keys {
             let first = &mut key.versions[0];
             if first.deletion.is_some_and(|date| date <= now) && is_saved(*name, first.number) {
-                first.deletion = Some(now + WEEK);
+                (first.deletion, first.was_overdue) = (Some(now + WEEK), true);
             }
         }
         for (name, number, _) in self.model.living() {

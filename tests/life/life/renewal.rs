@@ -40,6 +40,10 @@ impl Life {
                 if before.obstacle(stage).is_some() {
                     return self.check_obstructed(&ran);
                 }
+                let is_open = ran.stderr.contains("is still open: shares of its committee remain");
+                if stage == Stage::Propose && is_open && before.may_keep_old_shares() {
+                    return self.check_obstructed(&ran);
+                }
                 let is_warned = victim.is_some() || ran.stderr.contains("is halted. Go on only if");
                 ensure!(
                     is_warned || !before.warns_of_halt(stage),
@@ -76,7 +80,8 @@ impl Life {
         let ([first, _], address) = (self.homes(None), world.reserve()?);
         let consent = self.loss_consent();
         let own = if self.model.is_own(node) { "--own" } else { "" };
-        let anew = if self.model.successors().has(node) { "--anew" } else { "" };
+        let is_open = self.model.successors().has(node) || self.model.may_keep_old_shares();
+        let anew = if is_open { "--anew" } else { "" };
         let mut operator = world.converse(&format!(
             "quorate --home {first} cluster replace {node} --invite --endpoint {address} {own} {anew} {consent} --yes"
         ));

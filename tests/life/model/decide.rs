@@ -105,6 +105,8 @@ impl Model {
             NameOwner | StartRefreshRule | EndRefreshRule | NameReader | EndReader => false,
             StartRotation(_) | EndRotation(_) => false,
             EndOwner => !self.cooling.is_empty(),
+            // The same terms give nothing new, and the roster with the new identity has waited.
+            GiveMandate(to) if self.mandate.as_ref().is_some_and(|m| m.committee == to) => false,
             EndCoolingOff(None) | EndHybrid | GiveMandate(_) | StartBackups | AddNode(_)
             | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal => {
                 !self.cooling.is_empty()
@@ -123,13 +125,15 @@ impl Model {
         let has = |name, to| {
             let key = &self.keys[&name];
             let is_announced = key.announced.get(&to).is_some_and(|end| self.now < *end);
-            key.grants.contains(&to) || is_announced && (joins || key.promised.contains(&to))
+            key.grants.contains(&to)
+                || to == Grantee::Eve && key.has_lapsed_grant
+                || is_announced && (joins || key.promised.contains(&to))
         };
         let keeps = |name, party: Party| {
             let is_way =
                 |to: &Grantee| to.party().is_some_and(|p| p == party || party == Party::Issuer);
             let holds = name == Name::Shop
-                && self.has_had_mandate
+                && self.is_group_mandated
                 && matches!(party, Party::Ann | Party::Issuer);
             holds || Grantee::ALL.into_iter().filter(is_way).any(|to| has(name, to))
         };
@@ -200,6 +204,7 @@ impl Model {
             since: self.now,
             is_contested: false,
             is_stranded: false,
+            keeps_absences: self.keeps_absences(),
         }
     }
 
@@ -215,7 +220,9 @@ impl Model {
     }
 
     /// Puts a decision into effect.
-    pub(crate) fn apply(&mut self, Waiting { decision, signers, since, is_stranded, .. }: Waiting) {
+    pub(crate) fn apply(&mut self, due: Waiting) {
+        let Waiting { decision, signers, since, is_stranded, .. } = due;
+        let keeps = usize::from(due.keeps_absences);
         self.outdate_files(decision, true);
         self.note_later_gain(decision);
         if decision.is_posting() || decision.is_roster() || matches!(decision, Thaw(_)) {
@@ -262,16 +269,17 @@ impl Model {
             ScheduleRefresh(name) => {
                 self.follow_key(name, Version::terms);
             }
-            Move(name, to) => self.follow_key(name, |_| to),
+            Move(name, to) => {
+                self.reshare(|key, v| (key == name).then_some((to, keeps * v.absences)))
+            }
             // The holder's deletion may lapse with the mandate.
             Delete(name) => {
                 self.key_mut(name).is_deletion_agreed = self.is_whole() && name != Name::Shop;
             }
-            Drain(from, to) => self.follow(|version| {
+            Drain(from, to) => self.reshare(|_, version| {
                 let Committee { threshold, nodes } = version.terms();
-                nodes
-                    .has(from)
-                    .then(|| Committee { threshold, nodes: nodes.without(from).with(to) })
+                let drained = Committee { threshold, nodes: nodes.without(from).with(to) };
+                nodes.has(from).then_some((drained, keeps * version.absences))
             }),
             Repair => {
                 let node = self.node_to_repair();
@@ -338,6 +346,7 @@ impl Key {
             scheme,
             versions: Vec::new(),
             grants: [Grantee::Ann].into(),
+            has_lapsed_grant: false,
             announced: [].into(),
             promised: [].into(),
             approvals: [].into(),
@@ -361,6 +370,7 @@ impl Key {
     /// Applies the part of a decision that concerns only this key.
     fn apply(&mut self, decision: Decision, since: u64) {
         let in_a_week = since + WEEK;
+        self.has_lapsed_grant &= !matches!(decision, Ungrant(_, Grantee::Eve));
         if matches!(decision, Grant(..) | AddCaller(..) | Ungrant(..)) {
             self.promised.clear();
         }

@@ -187,11 +187,11 @@ impl Model {
         due
     }
 
-    /// A refresh under the rule leaves out the members that it can do without, or waits for them.
+    /// A refresh by the rule or a schedule leaves out the members that it can do without, or waits for them.
     pub(crate) fn pass_month(&mut self) {
         self.pass(MONTH);
         self.end_short_grants();
-        for key in self.keys.values_mut().filter(|_| self.has_refresh_rule) {
+        for key in self.keys.values_mut().filter(|key| self.has_refresh_rule || key.has_refreshes) {
             for version in key.versions.iter_mut().filter(|version| version.absences > 0) {
                 version.holders = version.holders.minus(self.away).minus(key.frozen_at);
                 version.absentee = None;
@@ -204,7 +204,9 @@ impl Model {
         if !self.has_short_grants {
             return;
         }
-        self.keys.values_mut().for_each(|key| _ = key.grants.remove(&Grantee::Eve));
+        for key in self.keys.values_mut() {
+            key.has_lapsed_grant |= key.grants.remove(&Grantee::Eve);
+        }
         self.copy.iter_mut().for_each(|copy| copy.end_short_grants());
         self.before_loss.iter_mut().for_each(|then| Rc::make_mut(then).end_short_grants());
     }

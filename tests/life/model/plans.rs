@@ -304,7 +304,17 @@ impl Model {
     /// Takes a plan that has all its signatures.
     pub(crate) fn take_plan(&mut self, plan: &Forecast, course: Course) {
         let is_finished = plan.is_staged || matches!(course, Course::Crash(_));
-        for decision in &plan.decisions {
+        // The order that waits still names the group only if a member needs that grant meanwhile.
+        let is_bridged = |name: Name| {
+            plan.decisions.iter().any(|d| {
+                matches!(d, Grant(key, to)
+                    if *key == name && to.party().is_some_and(|p| self.members.contains(&p)))
+            })
+        };
+        let mut decisions = plan.decisions.clone();
+        decisions
+            .sort_by_key(|d| !matches!(d, Ungrant(name, Grantee::Group) if !is_bridged(*name)));
+        for decision in &decisions {
             // A plan leaves a running schedule as it is, also one that has not followed its key.
             if let StartRotation(name) = decision
                 && self.keys[name].rotation.is_some_and(|own| own.is_yearly && !own.is_stranded)

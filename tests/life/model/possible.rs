@@ -461,6 +461,7 @@ impl Model {
             && !self.has_bad_canary(node)
             && !renewed.halts(self.nodes)
             && self.is_whole()
+            && !self.may_keep_old_shares()
             && self.can_lose(node)
             && self.keys.values().all(can_follow)
             && !self.is_mandate_paused()

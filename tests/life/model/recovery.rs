@@ -284,12 +284,12 @@ impl Model {
         let mut names: Vec<Name> = self.late_keys().map(|(name, _)| *name).collect();
         names.retain(|name| choice == Choice::Older || !self.keys.contains_key(name));
         for name in names {
-            self.keys.insert(name, then.keys[&name].clone());
+            let had_namesake = self.keys.insert(name, then.keys[&name].clone()).is_some();
             self.freezes.remove(&Target::Key(name));
             self.freezes.extend(then.freezes.get_key_value(&Target::Key(name)));
             self.cooling.remove(&Some(name));
             self.cooling.extend(then.cooling.get(&Some(name)));
-            if then.operators != self.operators {
+            if had_namesake || then.operators != self.operators {
                 self.doubts.insert(Subject::Grants(name));
             }
         }

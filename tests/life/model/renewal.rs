@@ -310,17 +310,30 @@ impl Model {
     pub(crate) fn must_close(&self) -> bool {
         let has_sure_schedule =
             |(name, key): (&Name, &Key)| key.rotation.is_none() || self.must_rotate(*name);
-        // Shares that await their destruction keep a renewal open.
-        let may_linger = |key: &Key| {
-            let is_overdue =
-                |v: &Version| v.replaced.count() > 0 && self.is_past(key.deletion.or(v.deletion));
-            !key.is_deletion_agreed && key.versions.iter().any(is_overdue)
-        };
+
         self.away.count() == 0
-            && !self.keys.values().any(may_linger)
+            && !self.may_keep_old_shares()
             && self.successors().count() == 0
             && !self.is_mandate_paused()
             && self.keys.iter().all(has_sure_schedule)
+    }
+
+    /// Returns whether shares may keep a renewal open that no move ends at once: those that await their
+    /// destruction, and the outdated ones of a node that was offline.
+    pub(crate) fn may_keep_old_shares(&self) -> bool {
+        self.keys.values().any(|key| {
+            key.versions.iter().any(|v| {
+                let is_overdue =
+                    !key.is_deletion_agreed && self.is_past(key.deletion.or(v.deletion));
+                is_overdue && v.replaced.count() > 0
+                    || v.stragglers.and(self.nodes).minus(v.holders).count() > 0
+            })
+        })
+    }
+
+    /// Returns whether a node's former home is known to have a share that has not moved.
+    pub(crate) fn needs_former_home(&self, node: Node) -> bool {
+        self.living().any(|(.., version)| version.in_former_homes.has(node))
     }
 
     pub(super) fn expire_renewal(&mut self) {

@@ -25,6 +25,7 @@ impl Model {
             ordered: None,
             absences: committee.nodes.minus(holders).count(),
             in_former_homes: Nodes::default(),
+            was_overdue: false,
             former: Vec::new(),
             stragglers: Nodes::default(),
             alternatives: Vec::new(),

@@ -106,6 +106,14 @@ impl Survey {
         self.include_honest(self.tally.nodes(&hash, Holds::Whole), order.order().action.key())
     }
 
+    /// Returns whether nodes that could know an unproven order have spoken, and none has applied it.
+    pub(super) fn is_denied(&self, order: &VerifiedOrder) -> bool {
+        self.evidence(order) != Evidence::Proven
+            && order.order().roster_version >= last_recovery(&self.cluster, u32::MAX)
+            && !self.tally.signers.is_disjoint(&self.tally.current)
+            && self.tally.nodes(&order.hash(), Holds::Whole).next().is_none()
+    }
+
     /// Weighs the evidence for every order.
     pub(super) fn weigh_orders(&mut self, is_sealed: impl Fn(&Hash) -> bool) {
         // Commands build an order on what the nodes report.

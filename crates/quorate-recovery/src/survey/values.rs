@@ -147,7 +147,8 @@ impl Survey {
         let only = |least| replay(up_to(least).filter(|(_, counts)| *counts), initial).0;
         let (value, whole) = replay(up_to(Evidence::Presumed), initial);
         let (proven, mut allowed) = (only(Evidence::Proven), value.allowed(initial));
-        let claimed = only(Evidence::Doubtful).allowed(initial);
+        let open = up_to(Evidence::Doubtful).filter(|(o, counts)| *counts && !self.is_denied(o));
+        let claimed = replay(open, initial).0.allowed(initial);
 
         let mut is_in_doubt = effect(&proven.allowed(initial), &allowed).gives;
         let top = value.base.as_ref().map_or(0, |base| base.rank().revision);
