@@ -712,6 +712,126 @@ fn restore_obeys_the_proven_end_of_the_owners_rule() {
 }
 
 #[test]
+#[ignore = "long"]
+fn grants_statements_and_exports_end() {
+    passes("limits");
+}
+
+#[test]
+#[ignore = "long"]
+fn same_mandate_needs_no_second_wait() {
+    passes("mandate-again");
+}
+
+#[test]
+#[ignore = "long"]
+fn expired_grant_delays_a_leaver() {
+    passes("expired-grant");
+}
+
+#[test]
+#[ignore = "long"]
+fn plan_announces_no_withdrawn_group() {
+    passes("plan-announced");
+}
+
+#[test]
+#[ignore = "long"]
+fn end_of_a_rule_awaits_a_joiner() {
+    passes("guard-defers");
+}
+
+#[test]
+#[ignore = "long"]
+fn frozen_holder_gives_no_order() {
+    passes("frozen-holder");
+}
+
+#[test]
+#[ignore = "long"]
+fn outdated_share_keeps_a_renewal_open() {
+    passes("straggler-renewal");
+}
+
+#[test]
+#[ignore = "long"]
+fn overdue_deletion_keeps_a_renewal_open() {
+    passes("lingering-renewal");
+}
+
+#[test]
+#[ignore = "long"]
+fn scheduled_refresh_leaves_a_member_out() {
+    passes("scheduled-absence");
+}
+
+#[test]
+#[ignore = "long"]
+fn former_home_without_a_share_is_erased() {
+    passes("empty-former-home");
+}
+
+#[test]
+#[ignore = "long"]
+fn destroyed_key_stops_no_renewal() {
+    passes("destroyed-halted");
+}
+
+#[test]
+#[ignore = "long"]
+fn move_keeps_the_terms_of_its_release() {
+    passes("upgrade-absences");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_disables_its_only_version() {
+    passes("only-version");
+}
+
+#[test]
+#[ignore = "long"]
+fn unsubmitted_deletion_hides_no_loss() {
+    passes("unsubmitted-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn recovery_may_obey_a_namesakes_withdrawal() {
+    passes("namesake-withdrawal");
+}
+
+#[test]
+#[ignore = "long"]
+fn second_rescue_leaves_an_overdue_version_out() {
+    passes("overdue-twice");
+}
+
+#[test]
+#[ignore = "long"]
+fn repeated_run_doubts_an_overdue_key() {
+    passes("repeated-overdue");
+}
+
+#[test]
+#[ignore = "long"]
+fn restore_obeys_the_proven_end_of_the_refresh_rule() {
+    passes("refresh-ended-by-leaver");
+}
+
+#[test]
+#[ignore = "long"]
+fn repeated_run_proves_a_revived_version() {
+    passes("repeated-overdue-version");
+}
+
+#[test]
+#[ignore = "long"]
+fn signers_see_the_wait_for_a_withdrawn_grant() {
+    passes("withdrawn-grant-wait");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());
