@@ -832,6 +832,12 @@ fn signers_see_the_wait_for_a_withdrawn_grant() {
 }
 
 #[test]
+#[ignore = "long"]
+fn revoked_client_keeps_its_pin_of_a_lost_key() {
+    passes("pin-of-a-namesake");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

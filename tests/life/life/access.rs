@@ -185,6 +185,8 @@ impl Life {
 fn is_refusal(error: &Error) -> bool {
     match error {
         Error::Party { fault, .. } => fault.kind.is_decision(),
+        // A client that may not read a key keeps its pin of a lost one with the same name.
+        Error::WrongPurpose { .. } => true,
         _ => matches!(error, Error::Refused { .. } | Error::UnknownKey { .. }),
     }
 }
