@@ -6,6 +6,7 @@
 mod candidates;
 mod concurrency;
 mod edits;
+mod openings;
 mod probes;
 mod procedures;
 
@@ -40,6 +41,8 @@ pub(crate) struct Generator {
     is_about_access: bool,
     /// These are seldom made again, so that their vetoes grow old.
     vetoed: Vec<Decision>,
+    /// What the life does once it has a key.
+    wishes: Vec<openings::Wish>,
     /// Steps that belong to the last one.
     queued: VecDeque<Step>,
     /// The number of steps that are left. Edits run no command, and do not count.
@@ -117,8 +120,12 @@ impl Generator {
         let extras = extras.into_iter().filter(|(_, has)| *has && seed >= FIRST_STAGED);
         let clients = [Party::Gateway, Party::Eve, Party::Issuer].map(Decision::AddClient);
         let clients = clients.into_iter().filter(|_| is_about_access).map(Step::Inbox);
+        let share = if is_about_access { 0.6 } else { 0.25 };
+        let wishes =
+            if seed < FIRST_STAGED { Vec::new() } else { openings::choose(&mut rng, share) };
         Self {
             rng,
+            wishes,
             is_about_access,
             themes,
             has_halts: seed % 4 == 3,
@@ -154,7 +161,8 @@ impl Generator {
         // The last step may have added this client too.
         self.skip_if(|step| matches!(step, Step::Inbox(_)) && !model.is_possible(step));
         if self.queued.is_empty() && self.has_stages {
-            self.queued = self.work_on_procedure(model).into_iter().collect();
+            let step = self.open(model).or_else(|| self.work_on_procedure(model));
+            self.queued = step.into_iter().collect();
         }
         let has_file = self.has_plans && model.recovery.is_none() && model.outdated.is_empty();
         if self.queued.is_empty() && has_file && self.rng.random_bool(0.25) {
@@ -166,6 +174,17 @@ impl Generator {
         let step = self.queued.pop_front().unwrap_or_else(|| self.draw(model));
         let step = if self.has_stages { self.complicate(step, model) } else { step };
         self.left -= u64::from(!step.is_edit() && !matches!(step, Step::With(_)));
+        // Operators seldom choose the holder's key by chance.
+        if self.has_stages
+            && self.queued.is_empty()
+            && matches!(step, Step::Holder(Decision::Create(..) | Decision::Rotate(_)))
+            && self.rng.random_bool(0.3)
+        {
+            let deletes = self.rng.random_bool(0.4);
+            let order: fn(Name) -> Decision =
+                if deletes { Decision::Delete } else { Decision::Disable };
+            self.queued.push_back(Step::Inbox(order(Name::Shop)));
+        }
         // After a large change, people ask whether all is well.
         let is_large = match step {
             Step::Inbox(decision) => decision.is_roster() || decision == Decision::StartBackups,
@@ -230,7 +249,8 @@ impl Generator {
         decisions.shuffle(&mut self.rng);
         // Decisions meet more often if most are about one key, and a free name is soon taken again.
         if self.rng.random_bool(0.7) {
-            decisions.sort_by_key(|decision| decision.key());
+            let first = self.has_stages.then_some(Name::A);
+            decisions.sort_by_key(|decision| decision.key().or(first));
         }
         let steps = decisions.into_iter().filter(is_wanted).map(way);
         steps.filter(|step| self.has_plans || !matches!(step, Step::Plan(_))).collect()
@@ -252,6 +272,19 @@ impl Generator {
             }
             Thaw if self.has_stages && model.away.count() > 0 => return 40 * FAVOURED,
             Revoke if self.has_stages && has_other_grantee => return 6 * FAVOURED,
+            // A freeze is dull unless it stops something that only an older cluster has.
+            Freeze
+                if self.has_stages
+                    && model.freezes.is_empty()
+                    && model.keys.values().any(|key| key.versions.len() > 1) =>
+            {
+                return 8 * FAVOURED;
+            }
+            // What holds for a key must hold for its older versions too.
+            Rotate if self.has_stages && model.keys.values().all(|key| key.versions.len() == 1) => {
+                return 12 * FAVOURED;
+            }
+            ScheduleRotation if self.has_stages && model.away.count() > 0 => return 6 * FAVOURED,
             Create => {
                 return [60 * FAVOURED, 3 * FAVOURED, FAVOURED][model.living().count().min(2)];
             }
@@ -298,12 +331,18 @@ impl Generator {
     fn events(&self, model: &Model) -> Vec<(u32, Vec<Step>)> {
         let theme = |theme: Theme| self.themes[theme as usize];
         let waiting = model.waiting.len() as u32;
+        let has_date = !model.short_grants().is_empty() || !model.due_schedules().is_empty();
+        let is_short_of_one =
+            self.has_stages && (model.away.count() == 1 || !model.due_schedules().is_empty());
         let confirms = [Confirm::AtOnce, Confirm::AtOnce, Confirm::AfterEnablingKeys];
         let restores = confirms.into_iter().filter(|_| self.has_stages || !model.has_old_copy());
         let withdrawals =
             [Kind::Ungrant, Kind::Leave].into_iter().flat_map(|k| decisions(k, model));
         vec![
-            (40 * theme(Theme::Absences), model.nodes.iter().map(Step::Stop).collect()),
+            (
+                40 * if is_short_of_one { 2 * FAVOURED } else { theme(Theme::Absences) },
+                model.nodes.iter().map(Step::Stop).collect(),
+            ),
             (50 * FAVOURED, model.nodes.iter().map(Step::Start).collect()),
             (8 * theme(Theme::Absences), vec![Step::RestartCoordinator]),
             (
@@ -311,7 +350,7 @@ impl Generator {
                 model.waiting.iter().map(|w| Step::Veto(w.decision)).collect(),
             ),
             (FAVOURED * (2 + 70 * waiting), vec![Step::Wait]),
-            (22 * FAVOURED, vec![Step::Month]),
+            (if self.has_stages && has_date { 100 } else { 22 } * FAVOURED, vec![Step::Month]),
             (60 * FAVOURED, vec![Step::Fetch]),
             (90 * FAVOURED, restores.map(Step::Restore).collect()),
             (18 * theme(Theme::Rescues), confirms.map(Step::Rescue).into()),

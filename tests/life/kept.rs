@@ -838,6 +838,30 @@ fn revoked_client_keeps_its_pin_of_a_lost_key() {
 }
 
 #[test]
+#[ignore = "long"]
+fn schedule_is_repeated_and_a_groups_grant_expires() {
+    passes("group-grant-expires");
+}
+
+#[test]
+#[ignore = "long"]
+fn limits_hold_at_the_end_of_a_strict_life() {
+    passes("trials");
+}
+
+#[test]
+#[ignore = "long"]
+fn holder_cannot_undo_the_operators_orders() {
+    passes("precedence");
+}
+
+#[test]
+#[ignore = "long"]
+fn sdk_follows_versions_and_aliases() {
+    passes("sdk");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -20,8 +20,10 @@ mod recovery;
 mod renewal;
 mod reports;
 mod rollback;
+mod sdk;
 mod shown;
 mod stores;
+mod trials;
 mod upgrade;
 
 pub(crate) use checks::Checks;

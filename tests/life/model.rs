@@ -110,7 +110,7 @@ pub(crate) struct Model {
     pub(crate) has_ended_schedule: bool,
     pub(crate) mandate: Option<Mandate>,
     /// Operators have given a mandate, even one that waits or has ended.
-    pub(crate) has_had_mandate: bool,
+    has_had_mandate: bool,
     /// A mandate that names the group is on the board: one in force, or one that waits or was vetoed.
     is_group_mandated: bool,
     /// Some key has or had an approval rule.
@@ -136,8 +136,8 @@ pub(crate) struct Key {
     pub(crate) scheme: Scheme,
     pub(crate) versions: Vec<Version>,
     pub(crate) grants: BTreeSet<Grantee>,
-    /// A grant for `Eve` has expired, and no order has withdrawn it.
-    pub(crate) has_lapsed_grant: bool,
+    /// Those whose grant has expired, and was not withdrawn.
+    pub(crate) lapsed: BTreeSet<Grantee>,
     /// The grantees of announced orders, with their expiry. A veto may have missed a node.
     announced: BTreeMap<Grantee, Hours>,
     /// Those of them that no order in effect has followed.
@@ -318,6 +318,17 @@ impl Model {
     /// Returns whether a halt stops the ceremonies that would deal to these nodes.
     pub(crate) fn halts(&self, nodes: Nodes) -> bool {
         self.halted().iter().any(|node| nodes.has(node))
+    }
+
+    /// Returns whether a grant expires within forty days.
+    pub(crate) fn is_short(&self, name: Name, to: Grantee) -> bool {
+        self.has_short_grants && (to == Grantee::Eve || to == Grantee::Group && name != Name::Shop)
+    }
+
+    /// Returns the grants in force that expire.
+    pub(crate) fn short_grants(&self) -> Vec<(Name, Grantee)> {
+        let all = self.keys.iter().flat_map(|(name, key)| key.grants.iter().map(|to| (*name, *to)));
+        all.filter(|(name, to)| self.is_short(*name, *to)).collect()
     }
 
     pub(crate) fn awaits(&self, decision: Decision) -> bool {

@@ -4,7 +4,7 @@ use crate::{
     generator::{FIRST_STAGED, foresee, themes},
     model::{Model, Obstacle, Risk, Version},
     run::setting,
-    step::{Course, Decision::*, Grantee, Party, Phase, Source, Stage, Step, Target},
+    step::{Course, Decision::*, Grantee, Name, Party, Phase, Source, Stage, Step, Target},
     world::is_earlier_release,
 };
 use std::collections::BTreeMap;
@@ -119,7 +119,7 @@ fn staged_situations(step: Step, before: &Model) -> [(&'static str, bool); 16] {
     ]
 }
 
-fn probed_situations(step: Step, before: &Model) -> [(&'static str, bool); 5] {
+fn probed_situations(step: Step, before: &Model) -> [(&'static str, bool); 7] {
     let decision = match step {
         Step::Inbox(decision) | Step::File(decision) | Step::Disturbed(decision, _) => {
             Some(decision)
@@ -134,16 +134,22 @@ fn probed_situations(step: Step, before: &Model) -> [(&'static str, bool); 5] {
     let is_older_short = before
         .living()
         .any(|(name, _, v)| !has_spare(name, v) && has_spare(name, before.keys[&name].newest()));
-    let has_short_grant = before.has_short_grants
-        && before.keys.values().any(|key| key.grants.contains(&Grantee::Eve));
+    let is_used = |(_, to): &(Name, Grantee)| *to == Grantee::Group && !before.members.is_empty();
+    let has_short_grant = before.short_grants().iter().any(is_used);
+    let has_frozen_versions = before.keys.iter().any(|(name, key)| {
+        key.versions.len() > 1
+            && !key.scheme.signs()
+            && before.freezes.contains_key(&Target::Key(*name))
+    });
+    let misses_schedule =
+        before.due_schedules().into_iter().any(|name| before.awaits_members(name));
     [
-        (
-            "joiner waits for one key",
-            joins && !before.cooling.contains(&None) && !before.has_had_mandate,
-        ),
+        ("joiner waits for one key", joins && !before.cooling.contains(&None)),
         ("order of a frozen holder", is_frozen_out),
         ("withdrawal without a proof", decision.is_some_and(|d| before.cannot_prove(d))),
         ("older version without a spare", is_older_short),
-        ("grant expires", step == Step::Month && has_short_grant),
+        ("group's grant expires", step == Step::Month && has_short_grant),
+        ("frozen key with versions", has_frozen_versions),
+        ("schedule misses a member", step == Step::Month && misses_schedule),
     ]
 }

@@ -145,6 +145,12 @@ impl Life {
             rotate(&mut nodes, steps.len());
             let (served, result) =
                 runtime.block_on(application.survey(nodes.clone(), scheme, data));
+            let frozen = served.and(model.keys[&name].frozen_at);
+            ensure!(
+                frozen.count() == 0,
+                Refused,
+                "node {frozen:?} ignores its administrator's freeze"
+            );
             if let Some(why) = refusal {
                 ensure!(
                     served.count() < version.committee.threshold,

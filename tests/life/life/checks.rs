@@ -66,6 +66,7 @@ impl Life {
         self.eventually(|life| life.check_access(&Name::ALL))?;
         self.eventually(Self::check_stores)?;
         self.eventually(Self::check_gateway)?;
+        self.eventually(Self::check_sdk)?;
         self.eventually(Self::check_status)?;
         self.eventually(Self::check_custody)?;
         self.eventually(Self::check_conditions)?;

@@ -85,6 +85,8 @@ impl Life {
             toml.table(&format!("[keys.{name}.grants]"))
                 .set("client", json!("gateway"))
                 .state("context", has_conditions.then(|| names(["app"])))
+                .state("operations", has_conditions.then(|| names(["decrypt"])))
+                .state("per_minute", has_conditions.then_some(100_000))
                 .state("per_day", has_conditions.then_some(1_000_000))
                 .set("claims.caller", names(granted().filter_map(Grantee::caller)));
         }

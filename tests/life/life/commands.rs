@@ -13,7 +13,7 @@ use crate::{
 };
 use std::{fs, io::Write, os::unix::fs::OpenOptionsExt};
 
-const CONDITIONS: &str = "--context app --per-day 1000000";
+const CONDITIONS: &str = "--context app --per-day 1000000 --per-minute 100000 --operations decrypt";
 pub(super) const REUSE: &str = "--reuse-lost-name";
 pub(super) const CUSTODIANS: [&str; 3] = ["nz", "br", "za"];
 
@@ -100,12 +100,9 @@ impl Life {
                 let is_new = key.is_some_and(|key| {
                     self.model.is_earlier_release || key.grants.iter().all(|g| g.caller().is_none())
                 });
-                let conditions = match to {
-                    Grantee::Eve if self.model.has_short_grants => "--days 39",
-                    _ if is_new => CONDITIONS,
-                    _ => "",
-                };
-                format!("key grant {name} {} {claim} {conditions}", grantee(to))
+                let conditions = if is_new { CONDITIONS } else { "" };
+                let end = if self.model.is_short(name, to) { "--days 39" } else { "" };
+                format!("key grant {name} {} {claim} {conditions} {end}", grantee(to))
             }
             // Release 0.1.1 has only the long form.
             AddCaller(name, to)

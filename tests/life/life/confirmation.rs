@@ -4,7 +4,7 @@ use super::{Life, orders::UNPROVEN};
 use crate::{
     failure::Result,
     model::{Subject, WEEK},
-    step::{Decision, Grantee, Name, Party, Phase, Scope, Setting, Source, Step},
+    step::{Decision, Name, Party, Phase, Scope, Setting, Source, Step},
     world::{Ran, list, text},
 };
 use serde_json::Value;
@@ -199,11 +199,10 @@ impl Life {
             match subject {
                 Subject::Grants(name) if self.model.keys.contains_key(&name) => {
                     let granted = self.granted(name)?;
-                    let access = self.read(&format!("key access {name}"))?;
-                    let names_eve = list(&access["grants"]).any(|grant| grant["client"] == "eve");
+                    let listed = self.grantees(name, 0)?;
                     let key = self.model.key_mut(name);
                     key.grants.retain(|to| granted.contains(to));
-                    key.has_lapsed_grant = names_eve && !granted.contains(&Grantee::Eve);
+                    key.lapsed = &listed - &granted;
                 }
                 Subject::State(name) if self.model.keys.contains_key(&name) => {
                     let listed = self.read(&format!("key list --prefix {name}"))?;

@@ -23,6 +23,9 @@ impl Life {
         while let Some(step) = self.next_relief() {
             self.step(step)?;
         }
+        if self.model.files.len() > 1 {
+            self.step(Step::ExportFile)?;
+        }
         self.check_all()?;
         self.end_traffic()?;
         self.world.note("==== advice");
@@ -42,6 +45,7 @@ impl Life {
         }
         self.eventually(Self::check_data)?;
         self.eventually(Self::check_receipts)?;
+        self.take_trials()?;
         self.check_history()
     }
 
@@ -79,16 +83,16 @@ impl Life {
             [CancelDeletion(name), Enable(name), CloseExport(name), Grant(name, Grantee::Ann)]
                 .into_iter()
                 .chain(ends)
-                // Whether an expiring grant is renewed is for people to say.
-                .chain(model.has_short_grants.then_some(Ungrant(name, Grantee::Eve)))
         });
         let decisions = model.halted().iter().map(|node| Thaw(Target::Dealings(node)));
+        // Whether an expiring grant is renewed is for people to say.
+        let expiring = model.short_grants().into_iter().map(|(name, to)| Ungrant(name, to));
         // The status warns of a version until its date.
         let has_date = model.living().any(|(.., v)| v.deletion.is_some());
         let date = [Step::Month, Step::Plan(EndRefreshRule)].into_iter().filter(|_| has_date);
         starts
             .chain(waits)
-            .chain(decisions.chain(of_keys).map(Step::Inbox))
+            .chain(decisions.chain(of_keys).chain(expiring).map(Step::Inbox))
             .chain(self.ends_of_renewal())
             .chain(date)
             .find(|step| model.is_possible(*step))
@@ -230,7 +234,7 @@ impl Life {
     }
 
     /// The cooling-off stays in force, and may delay what is advised.
-    fn advised_codes(&self) -> &'static [i32] {
+    pub(super) fn advised_codes(&self) -> &'static [i32] {
         if self.model.cooling.is_empty() { &[0] } else { &[0, WAITS] }
     }
 

@@ -3,7 +3,7 @@
 use super::{Life, orders::WAITS};
 use crate::{
     failure::{Result, ensure},
-    step::{Decision, Step},
+    step::{Decision, Name, Step},
     world::Ran,
 };
 
@@ -26,6 +26,19 @@ impl Life {
 
     pub(super) fn overreach(&self, decision: Decision) -> Result {
         check_refused(&self.world.quorate("client", &self.holders_command(decision)?))
+    }
+
+    /// The holder cannot undo what operators have just ordered about its key's state.
+    pub(super) fn check_precedence(&self, ordered: Decision) -> Result {
+        let model = &self.model;
+        if model.mandate.is_none() || model.is_earlier_release || !model.outdated.is_empty() {
+            return Ok(());
+        }
+        match ordered {
+            Decision::Disable(Name::Shop) => self.overreach(Decision::Enable(Name::Shop)),
+            Decision::Delete(Name::Shop) => self.overreach(Decision::CancelDeletion(Name::Shop)),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn submit_alone(&self, decision: Decision) -> Result {

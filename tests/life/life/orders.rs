@@ -49,6 +49,9 @@ impl Life {
             Step::Disturbed(..) => self.model.foresee(step),
             _ => self.model.decide(decision, is_holders),
         }
+        if matches!(step, Step::Inbox(_) | Step::File(_)) {
+            self.check_precedence(decision)?;
+        }
         if decision == StartBackups {
             self.generation = self.steps.len();
         }

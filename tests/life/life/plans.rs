@@ -11,7 +11,7 @@ use crate::{
     step::{
         Course,
         Decision::{self, *},
-        Node, Scope, Setting, Step,
+        Name, Node, Party, Scope, Setting, Step,
     },
     world::{Ran, list, text},
 };
@@ -24,15 +24,21 @@ const FAILED: i32 = 1;
 const USAGE: i32 = 2;
 const MISMATCH: i32 = 5;
 const DRIFT: i32 = 6;
-/// Other values for lines of an exported file.
-const EDITS: [(&str, &str); 8] = [
+/// Other values for lines of an exported file, in both directions.
+const EDITS: [(&str, &str); 14] = [
     (r#"approvers = ["approver"]"#, r#"approvers = ["approver", "client"]"#),
+    (r#"cooling_off = "12h""#, r#"cooling_off = "11h""#),
     (r#"cooling_off = "12h""#, r#"cooling_off = "13h""#),
     (r#"context = ["app"]"#, r#"context = ["app=life"]"#),
+    (r#"longest = "1d""#, r#"longest = "2d""#),
     (r#"longest = "1d""#, r#"longest = "2h""#),
     ("per_day = 1000000", "per_day = 1000"),
+    ("per_day = 1000000", "per_day = 2000000"),
+    ("quota = 20", "quota = 19"),
     ("quota = 20", "quota = 21"),
+    (r#"refresh_every = "30d""#, r#"refresh_every = "40d""#),
     (r#"refresh_every = "30d""#, r#"refresh_every = "20d""#),
+    (r#"rotate_every = "366d""#, r#"rotate_every = "400d""#),
     (r#"rotate_every = "366d""#, r#"rotate_every = "100d""#),
 ];
 
@@ -349,6 +355,7 @@ impl Life {
         let path = self.file("export");
         self.world.quorate(&self.operator(), &format!("plan --export {path}")).ok()?;
         self.model.revise(Step::ExportFile);
+        self.check_stated(&fs::read_to_string(self.world.path(&path))?)?;
         let plan = self.world.quorate(&self.operator(), &format!("plan {path}")).ok()?.json();
         let own = self.model.forecast(self.model.file());
         ensure!(
@@ -374,6 +381,38 @@ impl Life {
             let is_seen =
                 is_refused || list(&plan["changes"]).chain(list(&plan["by_hand"])).next().is_some();
             ensure!(is_seen, Untrue, "`{new}` in place of `{old}` is no change: {plan}");
+        }
+        Ok(())
+    }
+
+    /// A plan leaves alone what its file omits, so no plan shows that an export has left it out.
+    fn check_stated(&self, exported: &str) -> Result {
+        let model = &self.model;
+        if model.is_earlier_release || !model.waiting.is_empty() || model.recovery.is_some() {
+            return Ok(());
+        }
+        for setting in model.settings() {
+            let (table, line): (String, String) = match setting {
+                _ if setting.key() == Some(Name::Shop) => continue,
+                Setting::Key(name) => (format!("keys.{name}"), "purpose = ".into()),
+                Setting::Disabled(name) => (format!("keys.{name}"), "disabled = true".into()),
+                Setting::Client(party) => ("clients".into(), format!("{party} = ")),
+                Setting::HybridRule => ("rules".into(), "hybrid = true".into()),
+                Setting::OwnerRule => ("rules".into(), "own_threshold = 4".into()),
+                Setting::Backups if model.backs_up_keys() => {
+                    ("backup".into(), "threshold = 2".into())
+                }
+                Setting::Mandate
+                    if !model.is_mandate_paused() && model.has(Setting::Client(Party::Ann)) =>
+                {
+                    (r#"mandates."shop/""#.into(), "quota = ".into())
+                }
+                _ => continue,
+            };
+            let rest = exported.split_once(&format!("\n[{table}]\n")).map_or("", |(_, rest)| rest);
+            let mut own = rest.lines().take_while(|stated| !stated.starts_with('['));
+            let is_stated = own.any(|stated| stated.starts_with(line.as_str()));
+            ensure!(is_stated, Drift, "an exported file omits {setting:?}: {exported}");
         }
         Ok(())
     }

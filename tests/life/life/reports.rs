@@ -152,6 +152,7 @@ impl Life {
             "the nodes, and those that serve, are {shown:?}"
         );
         self.check_spares(&status)?;
+        self.check_warnings(&status)?;
         if model.has_owner {
             let rule = &self.read("cluster owner")?["owner"];
             let nodes =
@@ -221,6 +222,47 @@ impl Life {
         Ok(())
     }
 
+    /// Findings name the keys and versions that are to be deleted and the keys without a grant, and no others.
+    fn check_warnings(&self, status: &Value) -> Result {
+        let model = &self.model;
+        if model.is_earlier_release || !model.is_whole() || !self.recoveries.is_empty() {
+            return Ok(());
+        }
+        // The cluster's clock is some hours ahead of the model's, so a near date decides nothing.
+        let is_ahead = |date: Option<u64>| {
+            date.map_or(Some(false), |at| (model.now + 48 < at).then_some(true))
+        };
+        for (name, key) in &model.keys {
+            let is_kept = key.deletion.is_none();
+            let is_in_use = is_kept && !key.is_disabled;
+            // A plan may or may not withdraw the grant of a revoked client.
+            let is_known =
+                model.revoked.is_empty() && model.waiting.is_empty() && *name != Name::Shop;
+            let is_ungranted = match key.grants.is_empty() {
+                true => Some(is_in_use),
+                false => key.grants.contains(&Grantee::Ann).then_some(false),
+            };
+            for (code, is_due) in [
+                ("deletion_scheduled", is_ahead(key.deletion)),
+                (
+                    "version_deletion_scheduled",
+                    is_ahead(key.versions[0].deletion).filter(|_| is_kept),
+                ),
+                ("key_ungranted", is_ungranted.filter(|_| is_known)),
+            ] {
+                let mut found = list(&status["findings"]).filter(|finding| finding["code"] == code);
+                let is_named =
+                    found.any(|f| list(&f["fields"]["keys"]).any(|key| *key == name.to_string()));
+                ensure!(
+                    is_due.is_none_or(|is_due| is_due == is_named),
+                    Status,
+                    "that {code} names {name} is {is_named}"
+                );
+            }
+        }
+        Ok(())
+    }
+
     /// A finding names each key of which some version has no spare share, or a member without one.
     fn check_spares(&self, status: &Value) -> Result {
         const SHORT: [&str; 3] = ["key_below_threshold", "key_read_only", "key_at_threshold"];
@@ -273,7 +315,9 @@ impl Life {
         // It pins the newest records. In the planner's home, those would be a further source of a restore.
         let home = format!("operator-{}", self.model.operators[2]);
         let report = self.world.quorate(&home, &format!("who-owns {name}")).ok()?.json();
-        let has_group = list(&report["access"]["grants"]).any(|grant| grant["group"] == "web");
+        let is_valid = |grant: &Value| grant["until"].as_u64().is_none_or(|end| now().0 < end);
+        let has_group =
+            list(&report["access"]["grants"]).any(|g| g["group"] == "web" && is_valid(g));
         ensure!(
             (committee(&report), has_group)
                 == (key.newest().committee, key.grants.contains(&Grantee::Group)),
@@ -299,7 +343,10 @@ impl Life {
             if is_granted && !self.model.revoked.contains(&Party::Gateway) {
                 let access = self.read(&format!("key access {name}"))?;
                 let is_kept = list(&access["grants"]).any(|grant| {
-                    grant["context"][0]["name"] == "app" && grant["per_day"] == 1_000_000
+                    grant["context"][0]["name"] == "app"
+                        && grant["per_day"] == 1_000_000
+                        && grant["per_minute"] == 100_000
+                        && grant["operations"][0] == "decrypt"
                 });
                 ensure!(is_kept, Terms, "a grant of {name} has lost a condition: {access}");
             }
@@ -359,6 +406,12 @@ impl Life {
     /// A due schedule creates its version on the key's present committee. If something may keep it
     /// from that, and does, the status must say so, and operators end the schedule.
     pub(super) fn follow_schedule(&mut self, name: Name) -> Result {
+        // The coordinator has failed once, and has to try again.
+        if self.model.awaits_members(name) {
+            self.world.pass(61);
+            let members = self.model.keys[&name].newest().committee.nodes;
+            members.and(self.model.away).iter().try_for_each(|node| self.start(node))?;
+        }
         let (key, must_rotate) = (self.model.keys[&name].clone(), self.model.must_rotate(name));
         let has_rotated = |life: &mut Self| -> Result<bool> {
             let listed = life.read(&format!("key list --prefix {name}"))?;
@@ -430,6 +483,11 @@ impl Life {
     }
 
     pub(super) fn granted(&self, name: Name) -> Result<BTreeSet<Grantee>> {
+        self.grantees(name, now().0)
+    }
+
+    /// Returns those whose grant is listed, and has not expired at a time.
+    pub(super) fn grantees(&self, name: Name, at: u64) -> Result<BTreeSet<Grantee>> {
         let access = self.read(&format!("key access {name}"))?;
         let names = |grant: &Value, to: Grantee| match to.party() {
             Some(party) => {
@@ -439,7 +497,7 @@ impl Life {
             None => grant["group"] == "web",
         };
         let valid = list(&access["grants"])
-            .filter(|grant| grant["until"].as_u64().is_none_or(|end| now().0 < end));
+            .filter(|grant| grant["until"].as_u64().is_none_or(|end| at < end));
         Ok(Grantee::ALL
             .into_iter()
             .filter(|to| valid.clone().any(|grant| names(grant, *to)))

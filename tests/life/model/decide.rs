@@ -126,7 +126,7 @@ impl Model {
             let key = &self.keys[&name];
             let is_announced = key.announced.get(&to).is_some_and(|end| self.now < *end);
             key.grants.contains(&to)
-                || to == Grantee::Eve && key.has_lapsed_grant
+                || key.lapsed.contains(&to)
                 || is_announced && (joins || key.promised.contains(&to))
         };
         let keeps = |name, party: Party| {
@@ -346,7 +346,7 @@ impl Key {
             scheme,
             versions: Vec::new(),
             grants: [Grantee::Ann].into(),
-            has_lapsed_grant: false,
+            lapsed: [].into(),
             announced: [].into(),
             promised: [].into(),
             approvals: [].into(),
@@ -370,7 +370,7 @@ impl Key {
     /// Applies the part of a decision that concerns only this key.
     fn apply(&mut self, decision: Decision, since: u64) {
         let in_a_week = since + WEEK;
-        self.has_lapsed_grant &= !matches!(decision, Ungrant(_, Grantee::Eve));
+        self.lapsed.retain(|lapsed| !matches!(decision, Ungrant(_, to) if to == *lapsed));
         if matches!(decision, Grant(..) | AddCaller(..) | Ungrant(..)) {
             self.promised.clear();
         }

@@ -2,7 +2,7 @@
 
 use super::{Hours, Key, MONTH, Model, Version, WAIT, Waiting};
 use crate::step::{
-    Course, Decision, Extra, Grantee, Host, Name, Node, Nodes, Phase, Source, Stage, Step, Victim,
+    Course, Decision, Extra, Host, Name, Node, Nodes, Phase, Source, Stage, Step, Victim,
 };
 use std::rc::Rc;
 
@@ -201,11 +201,9 @@ impl Model {
 
     /// They expire on all disks and in the backup too.
     fn end_short_grants(&mut self) {
-        if !self.has_short_grants {
-            return;
-        }
-        for key in self.keys.values_mut() {
-            key.has_lapsed_grant |= key.grants.remove(&Grantee::Eve);
+        for (name, to) in self.short_grants() {
+            self.key_mut(name).grants.remove(&to);
+            self.key_mut(name).lapsed.insert(to);
         }
         self.copy.iter_mut().for_each(|copy| copy.end_short_grants());
         self.before_loss.iter_mut().for_each(|then| Rc::make_mut(then).end_short_grants());
@@ -263,6 +261,16 @@ impl Model {
             && key.deletion.is_none()
             && key.frozen_at.count() == 0
             && self.can_create(key.scheme, committee)
+    }
+
+    /// Returns whether only offline members that can return keep a due schedule from its version.
+    pub(crate) fn awaits_members(&self, name: Name) -> bool {
+        let (mut online, members) = (self.clone(), self.keys[&name].newest().committee.nodes);
+        let can_return = members
+            .and(self.away)
+            .iter()
+            .all(|node| self.dead_node() != Some(node) && !online.start(node));
+        can_return && !self.must_rotate(name) && online.must_rotate(name)
     }
 
     pub(crate) fn fetch(&mut self) {

@@ -3,7 +3,7 @@
 use super::Model;
 use crate::step::{
     Decision::{self, *},
-    Grantee, Name, Party, Scope, Step,
+    Name, Party, Scope, Step,
 };
 
 impl Model {
@@ -17,7 +17,7 @@ impl Model {
             && !self.is_earlier_release;
         let reversal = match withdrawal {
             // The new grant would end later than the old one.
-            Ungrant(_, Grantee::Eve) if self.has_short_grants => return None,
+            Ungrant(name, to) if self.is_short(name, to) => return None,
             // Before a key's first order about access, only its holders know what it has granted.
             Ungrant(name, to) if name != Name::Shop => {
                 let key = self.keys.get(&name)?;

@@ -76,7 +76,7 @@ pub(crate) enum Extra {
     Traffic,
     /// Commands exit with 0 only for what is in effect.
     Strict,
-    /// Each grant for `Eve` expires within forty days.
+    /// The operators' grants for `Eve` and the group expire within forty days.
     ShortGrants,
 }
 
