@@ -411,6 +411,8 @@ impl Life {
             self.world.pass(61);
             let members = self.model.keys[&name].newest().committee.nodes;
             members.and(self.model.away).iter().try_for_each(|node| self.start(node))?;
+            // That takes an hour, and must not fall on a jump of the clock, which ends connections.
+            [3300, 6].into_iter().chain([31; 8]).for_each(|seconds| self.world.pass(seconds));
         }
         let (key, must_rotate) = (self.model.keys[&name].clone(), self.model.must_rotate(name));
         let has_rotated = |life: &mut Self| -> Result<bool> {
