@@ -82,6 +82,10 @@ impl Model {
                 self.foresee(Step::Wait);
                 self.pass_month();
                 for name in self.due_schedules() {
+                    if self.awaits_members(name) {
+                        let members = self.keys[&name].newest().committee.nodes;
+                        members.and(self.away).iter().for_each(|node| _ = self.start(node));
+                    }
                     if self.must_rotate(name) {
                         self.add_version(name, self.keys[&name].newest().committee);
                     }
