@@ -9,7 +9,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 files=$(realpath -e "${1:-${CARGO_TARGET_DIR:-$here/../../target}/download}")
 work=$(mktemp -d)
 dev=
-trap '[ -z "$dev" ] || { kill "$dev"; wait "$dev" || true; }; rm -rf "$work"' EXIT
+trap '[ -z "$dev" ] || { kill "$dev"; wait "$dev" 2>/dev/null || true; }; rm -rf "$work"' EXIT
 cd "$work"
 unset PYTHONPATH QUORATE_ENGINE
 
