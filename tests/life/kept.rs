@@ -1,4 +1,4 @@
-//! Replays the files of `steps/`, each of which has once shown a fault of the product or of the model.
+//! Replays the files of `steps/`, which random lives seldom reach. Most have once shown a fault.
 
 use crate::{generator, model, run};
 use std::{fs, path::PathBuf};

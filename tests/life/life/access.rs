@@ -95,7 +95,7 @@ impl Life {
     }
 
     fn check_version(&mut self, name: Name, scheme: Scheme, version: &Version) -> Result {
-        let Self { model, applications, runtime, data, steps, .. } = self;
+        let Self { model, applications, runtime, data, steps, recoveries, .. } = self;
         let data = data.get_mut(&version.birth).expect("it was looked up");
         let current = model.serving(name, version);
         // Wrapping under a hybrid key needs a node to spare.
@@ -121,7 +121,11 @@ impl Life {
                     Some(why) => {
                         ensure!(result.is_err(), Breach, "{user:?} is served in spite of {why:?}");
                         let is_open = model.may_be_served_elsewhere(name, version);
-                        let is_refused = is_open || result.as_ref().is_err_and(is_refusal);
+                        // A client that may not read a key keeps its pin of a lost one with the same name.
+                        let has_old_pin = !recoveries.is_empty()
+                            && matches!(result, Err(Error::WrongPurpose { .. }));
+                        let is_refused =
+                            is_open || has_old_pin || result.as_ref().is_err_and(is_refusal);
                         ensure!(
                             is_refused,
                             Refused,
@@ -191,8 +195,7 @@ impl Life {
 fn is_refusal(error: &Error) -> bool {
     match error {
         Error::Party { fault, .. } => fault.kind.is_decision(),
-        // A client that may not read a key keeps its pin of a lost one with the same name.
-        Error::WrongPurpose { .. } => true,
+
         _ => matches!(error, Error::Refused { .. } | Error::UnknownKey { .. }),
     }
 }
