@@ -6,6 +6,7 @@ import importlib
 import json
 import secrets
 import sys
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -141,6 +142,31 @@ def test_key_id_follows_versions_not_epochs(cluster: Cluster, launch: Launcher, 
         assert plugin.decrypt(plugin.call("Encrypt", plaintext=seed)) == seed
 
     restart_under_load(plugin.server, round_trip)
+
+
+def test_namesake_after_a_recovery_has_its_own_id(tmp_path: Path, messages: ModuleType) -> None:
+    cluster = Cluster(tmp_path / "cluster")
+    launch = Launcher(cluster, tmp_path)
+    try:
+        cluster.start()
+        cluster.operator("key", "create", "gone", "--client=client", "--quick-deletion")
+        gone, saved = (Plugin(launch, messages, key) for key in ("gone", cluster.create_key()))
+        gone_id, saved_id = (plugin.call("Encrypt", plaintext=b"seed").key_id for plugin in (gone, saved))
+        cluster.operator("key", "schedule-deletion", "gone", "--after=1s", "--yes")
+        listing = ("--output=json", "key", "list", "--prefix=gone")
+        eventually(lambda: json.loads(cluster.operator(*listing))[0]["state"] == "destroyed")
+        cluster.rescue()
+        cluster.create_key(name="gone")
+        gone.await_health("ok")
+        new = gone.call("Encrypt", plaintext=b"seed")
+        assert gone.call("Status").key_id == new.key_id != gone_id
+        assert gone.decrypt(new) == b"seed"
+        # An earlier release has stored such seeds under the shorter id.
+        assert gone.call("Decrypt", ciphertext=new.ciphertext, key_id=gone_id).plaintext == b"seed"
+        assert saved.call("Encrypt", plaintext=b"seed").key_id == saved_id
+    finally:
+        launch.close()
+        cluster.kill()
 
 
 def test_status_names_each_problem(cluster: Cluster, launch: Launcher, messages: ModuleType) -> None:

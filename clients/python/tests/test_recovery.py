@@ -92,6 +92,17 @@ def test_lost_key_serves_no_offline_encryption(fake: SealedCluster, link: SealLi
         offline(fake).key("demo")
 
 
+def test_lost_key_wraps_under_no_namesake(fake: SealedCluster, link: SealLink) -> None:
+    fake.record("lost", "wrap")
+    client = client_of(link)
+    client.wrap("lost", b"secret", version=1)
+    recover(fake, fake.born)
+    fake.record("lost", "wrap", roster_version=2)
+    with pytest.raises(UnknownKeyError, match="is lost"):
+        client.wrap("lost", b"secret", version=1)
+    assert client.unwrap("lost", client.wrap("lost", b"secret")) == b"secret"
+
+
 def test_lost_key_releases_its_state_and_alias(fake: SealedCluster, link: SealLink) -> None:
     fake.record("lost", "decrypt")
     before = fake.state("lost", 7, "prod")

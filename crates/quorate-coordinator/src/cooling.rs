@@ -17,11 +17,15 @@ use quorate_board::{
 use quorate_quorum::{
     board::{Reading, parse},
     cooling::{Course, courses, waits},
+    reads::Read,
     renewal::check_machine,
 };
 use quorate_recovery::{Paper, SignedDecree};
 use quorate_rpc::{Deadline, Fault, FaultKind};
-use quorate_types::{Cluster, Format, Hash, NodeIndex, Terms, VerifiedOrder, history::Topic};
+use quorate_types::{
+    Cluster, Format, Hash, NodeIndex, Terms, VerifiedOrder, history::Topic,
+    version_deletion::VersionReceipt,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -216,6 +220,18 @@ async fn attempt(executor: Arc<Executor>, course: Course, step: Step) -> bool {
         submit(Arc::clone(&executor), course).await;
     }
     has_epoch(&executor, terms).await
+        || (step != Step::Submit && is_destroyed(&executor, terms).await)
+}
+
+/// Returns whether most nodes have destroyed a version, whose move then holds up no later one.
+async fn is_destroyed(executor: &Executor, terms: Terms<'_>) -> bool {
+    let deadline = Deadline::after(timing::ORDER_TIMEOUT);
+    let Ok(state) = executor.directory.key_state(terms.name, Read::Report, deadline).await else {
+        return false;
+    };
+    let receipts = state.nodes.iter().filter_map(|n| VersionReceipt::from_bytes(&n.receipt).ok());
+    let destroyed = receipts.filter(|receipt| receipt.of(terms.version).is_some()).count();
+    2 * destroyed > executor.nodes.cluster().roster().nodes.len()
 }
 
 /// Returns whether a version has the epoch of these terms, or a later one.

@@ -62,7 +62,7 @@ impl KeyManagementService for Plugin {
         let mut key_id = String::new();
         let check = async {
             let key = self.usable_key().await?;
-            key_id = self.key_id(key.name(), key.version());
+            key_id = self.own_id(&key);
             self.door.backend().require_journal()?;
             self.door.backend().health().await.require_wrapping(&key)
         };
@@ -137,7 +137,7 @@ impl Plugin {
         client.decrypt(&ciphertext, &Protocol::KUBERNETES.context()).await?;
         Ok(EncryptResponse {
             ciphertext: ciphertext.into(),
-            key_id: self.key_id(key.name(), key.version()),
+            key_id: self.own_id(&key),
             annotations: Default::default(),
         })
     }
@@ -155,7 +155,8 @@ impl Plugin {
         // The API server decides by the id which data to rewrite after a rotation.
         let (name, version) = self.door.backend().ciphertext_key(&request.ciphertext)?;
         let key_id = self.key_id(&name, version);
-        if request.key_id != key_id {
+        let rest = request.key_id.strip_prefix(&key_id);
+        if !rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(':')) {
             let reason = format!("wrong key id: the ciphertext belongs to {key_id}");
             return Err(Failure::new(FailureKind::BadCiphertext, reason));
         }
@@ -167,6 +168,15 @@ impl Plugin {
         let peer = request.extensions().get::<Peer>().cloned().unwrap_or_default();
         // The uid links the nodes' audit entries to the API server's log of the same call.
         self.door.client(&peer, [("kms2.uid", uid)])
+    }
+
+    /// An API server keeps its seed while the id stays, so no version may have the id of a lost one.
+    fn own_id(&self, key: &Key) -> String {
+        let id = self.key_id(key.name(), key.version());
+        if !self.door.backend().client().follows_recovery(key) {
+            return id;
+        }
+        format!("{id}:{}", hex::encode(&key.record().certificate.hash().0[..8]))
     }
 
     fn key_id(&self, name: &KeyName, version: KeyVersion) -> String {

@@ -74,7 +74,7 @@ from .v1 import client_pb2
 from .verdicts import Verdict, Verdicts
 from .voprf import Batch, private_input
 from .wire import Signed, check_key_name
-from .wrap import MAX_WRAP, draw_nonce, split_wrapped
+from .wrap import MAX_WRAP, OneTimeKey, draw_nonce, split_wrapped
 from .wrapping import Asked, Committed
 
 T = TypeVar("T")
@@ -658,9 +658,21 @@ class Client:
             made = [sealing.encapsulate(public, label, header) for _ in plaintexts]
             return [(header + kem, payload_key) for kem, payload_key in made], Report()
         asked = [Asked(header, draw_nonce(plaintext, b"")) for plaintext in plaintexts]
-        keys, report = self._in_requests(public, sealing.one_time_keys, asked, label)
+        keys, report = self._sealing_keys(public, asked, label)
         pairs = zip(asked, keys, strict=True)
         return [(header + one.nonce + made.commitment, made.key) for one, made in pairs], report
+
+    def _sealing_keys(
+        self, key: Key, asked: Sequence[Asked], label: bytes
+    ) -> tuple[list[OneTimeKey], Report]:
+        """Fetches one-time keys to encrypt under, and fails if a recovery has lost the version."""
+        made = self._in_requests(key, sealing.one_time_keys, asked, label)
+        # The request may have brought the new roster, and followed the name to another key.
+        if self._verdicts.judge(key.birth) is not Verdict.BELIEVED and not self._each(
+            lambda link: self._verdicts.believes(link, key.birth, self._timeout)
+        ):
+            raise VoidVersionError(key.name, key.version)
+        return made
 
     def _in_requests(
         self, key: Key, ask: sealing.Ask[T, U], items: Sequence[T], label: bytes
@@ -731,7 +743,7 @@ class Client:
         public = self.key(key, version)
         public.must_allow("wrap")
         asked = [Asked(b"", draw_nonce(*item)) for item in given]
-        keys, report = self._in_requests(public, sealing.one_time_keys, asked, label)
+        keys, report = self._sealing_keys(public, asked, label)
         made = [a.nonce + k.seal(*item) for a, k, item in zip(asked, keys, given, strict=True)]
         return made, report
 

@@ -214,7 +214,7 @@ impl Client {
         let header = CiphertextHeader::new(public.suite, &fingerprint, name, public.version);
         // Every stream counts its chunk nonces from zero, so each message needs its own key.
         let inputs = key_inputs(&header.to_bytes(), plaintexts, &mut rand::rng());
-        let (keys, report) = self.one_time_keys(key, &inputs, context).await?;
+        let (keys, report) = self.sealing_keys(key, &inputs, context).await?;
         let heads = inputs.into_iter().zip(keys).map(|(inputs, key)| {
             // With the commitment, decryption can recognize the right key without proofs.
             let commitment = *key.commitment();

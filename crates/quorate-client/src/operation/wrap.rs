@@ -132,7 +132,7 @@ impl Client {
             .map(|item| wrap::draw_nonce(item.plaintext, item.other_data, &mut rand::rng()))
             .map(|nonce| KeyInput { header: Vec::new(), nonce })
             .collect();
-        let (keys, report) = self.one_time_keys(key, &nonces, context).await?;
+        let (keys, report) = self.sealing_keys(key, &nonces, context).await?;
         let wrapped = items.iter().zip(nonces).zip(keys).map(|((item, inputs), key)| {
             // Sealing in place overwrites this copy of the plaintext.
             let mut ciphertext = item.plaintext.to_vec();
@@ -185,8 +185,21 @@ impl Client {
         Ok((plaintexts.collect(), report))
     }
 
+    /// Asks for one-time keys to encrypt under, and fails if a recovery has lost the version.
+    pub(crate) async fn sealing_keys(
+        &self,
+        key: &Key,
+        inputs: &[KeyInput],
+        context: &EncryptionContext,
+    ) -> Result<(Vec<OneTimeKey>, Report), Error> {
+        let keys = self.one_time_keys(key, inputs, context).await?;
+        // The request may have brought the new roster, and followed the name to another key.
+        self.0.require_believed(key).await?;
+        Ok(keys)
+    }
+
     /// Asks for one-time keys, from nodes that all prove their partials, or agree on a hybrid key.
-    pub(crate) async fn one_time_keys(
+    async fn one_time_keys(
         &self,
         key: &Key,
         inputs: &[KeyInput],

@@ -22,6 +22,14 @@ impl Client {
         last_recovery(&self.0.cluster(), u32::MAX) > 0
     }
 
+    /// Returns whether a version was ordered after a recovery, so that a lost one may have had its
+    /// name and number. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn follows_recovery(&self, key: &Key) -> bool {
+        last_recovery(&self.0.cluster(), key.verified().order().order().roster_version) > 0
+    }
+
     /// Returns whether the newest seal reserves a name for a key that a recovery could not save.
     pub(crate) async fn is_lost_name(&self, name: &KeyName) -> Result<bool, Error> {
         let entry = Judged::Entry(lost_name(name));

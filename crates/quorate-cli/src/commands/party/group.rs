@@ -9,6 +9,7 @@ use crate::{
     time::{now, seconds},
 };
 use clap::{Args, Subcommand};
+use futures_util::{StreamExt, stream};
 use quorate_client::{
     Home, Operator,
     admin::internal::{find_client, sort_group},
@@ -23,6 +24,9 @@ use quorate_types::{
 };
 use serde_json::{Value, json};
 use std::path::PathBuf;
+
+/// The number of groups about which a list asks the nodes at a time.
+const PARALLEL_GROUPS: usize = 16;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Group {
@@ -183,7 +187,23 @@ async fn list(cx: &Context) -> Result<GroupReport, Failure> {
     let operator = cx.operator()?;
     let orders = AccessOrders::about_groups(&operator).await?;
     warn_of_unproven(&operator, &orders.0).await;
-    Ok(GroupReport::Listed(orders.groups()))
+    let groups = Vec::from_iter(orders.groups().into_iter().map(|g| as_in_effect(&operator, g)));
+    Ok(GroupReport::Listed(stream::iter(groups).buffered(PARALLEL_GROUPS).collect().await))
+}
+
+/// Returns a group without those whom a waiting or vetoed order has removed, if the nodes tell.
+async fn as_in_effect(operator: &Operator, ordered: SetGroup) -> SetGroup {
+    let is_operator = operator.cluster().roster().is_operator(&operator.identity().public());
+    if !is_operator || operator.accepts_unproven() {
+        return ordered;
+    }
+    let current = Box::pin(operator.current(&Revised::Group(ordered.name.clone()))).await;
+    match current.map(|current| current.value) {
+        Ok(Action::SetGroup(group)) if group.revision >= ordered.revision => {
+            SetGroup { revision: ordered.revision, ..group }
+        }
+        _ => ordered,
+    }
 }
 
 pub(crate) enum GroupReport {

@@ -4,7 +4,7 @@ use super::{DATA_KEY_LEN, DataKey};
 use crate::{client::Client, error::Error, timing::MAX_DATA_KEY_AGE};
 use quorate_crypto::SecretBytes;
 use quorate_host::sync;
-use quorate_types::{EncryptionContext, KeyName, KeyVersion};
+use quorate_types::EncryptionContext;
 use std::{
     collections::HashMap,
     hash::Hash,
@@ -46,8 +46,8 @@ impl CacheLimits {
 pub struct DataKeyCache {
     client: Client,
     limits: CacheLimits,
-    /// Keys for encryption, by key version and context.
-    generated: Entries<(KeyName, KeyVersion, Vec<u8>), Arc<DataKey>>,
+    /// Keys for encryption, by the hash of a version's birth certificate and the context.
+    generated: Entries<(quorate_types::Hash, Vec<u8>), Arc<DataKey>>,
     /// Keys for decryption, by ciphertext and context.
     unwrapped: Entries<(Vec<u8>, Vec<u8>), Arc<SecretBytes<DATA_KEY_LEN>>>,
 }
@@ -73,8 +73,8 @@ impl DataKeyCache {
         context: &EncryptionContext,
     ) -> Result<Arc<DataKey>, Error> {
         let key = self.client.key(key).await?;
-        // The id contains the version, so a rotation ends the reuse of older data keys.
-        let id = (key.name().clone(), key.version(), context.label());
+        // A name and a number can return after a recovery, but each version has its own certificate.
+        let id = (key.record().certificate.hash(), context.label());
         if let Some(cached) = self.generated.take(&id, &self.limits) {
             return Ok(cached);
         }

@@ -36,6 +36,8 @@ impl Client {
         // One key seals now. Its twin goes into the check, which opens the result with it.
         let ([sealing_key, opening_key], report) =
             self.work(key, &work).await.map_err(Failed::into_error)?;
+        // The request may have brought the new roster, and followed the name to another key.
+        self.0.require_believed(key).await?;
         let mut ciphertext = item.plaintext.to_vec();
         let tag = sealing_key.seal(item.other_data, &mut ciphertext);
         Ok((Wrapped { nonce, ciphertext, tag }, WrapCheck { nonce, key: opening_key }, report))
