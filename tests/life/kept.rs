@@ -862,6 +862,42 @@ fn sdk_follows_versions_and_aliases() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_vetoed_removal_leaves_the_list() {
+    passes("listed-leaver");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_due_move_awaits_the_end_of_a_halt() {
+    passes("overdue-halt");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_due_move_awaits_a_members_thaw() {
+    passes("overdue-freeze");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_due_move_outlasts_a_deletion() {
+    passes("overdue-deletion");
+}
+
+#[test]
+#[ignore = "long"]
+fn no_cached_data_key_outlives_its_key() {
+    passes("reused-cache");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_lost_key_wraps_under_no_namesake() {
+    passes("reused-wrap");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

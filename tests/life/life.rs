@@ -12,6 +12,7 @@ mod health;
 mod history;
 mod late;
 mod limits;
+mod listings;
 mod machines;
 mod mistakes;
 mod orders;
@@ -35,9 +36,11 @@ use crate::{
     step::{Course, Decision, Extra, Source, Step, User},
     world::{
         World, is_earlier_release,
+        time::now,
         users::{Application, Data},
     },
 };
+use quorate_client::Millis;
 use std::collections::BTreeMap;
 use tokio::runtime::Runtime;
 
@@ -62,6 +65,8 @@ pub(crate) struct Life {
     identities: BTreeMap<String, String>,
     /// The IDs of the decisions that wait.
     waiting: Vec<(Decision, String)>,
+    /// The last time at which no decision waited.
+    calm_at: Millis,
     /// The files that operators have signed, and not submitted.
     shelved: Vec<(Decision, Vec<String>)>,
     /// The events that the feed has yet to show.
@@ -105,6 +110,7 @@ impl Life {
             gateway: None,
             identities: [].into(),
             waiting: Vec::new(),
+            calm_at: Millis(0),
             shelved: Vec::new(),
             expected: Vec::new(),
             generation: 0,
@@ -138,6 +144,9 @@ impl Life {
         self.steps.push(step);
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
+        if before.waiting.is_empty() {
+            self.calm_at = now();
+        }
         self.act(step)?;
         if self.model.has_second_coordinator && self.model.rosters > before.rosters {
             // The other coordinator gets the roster from the nodes.
@@ -247,7 +256,8 @@ impl Life {
 
     /// Lets a cooling-off time pass, after which each waiting decision takes effect.
     fn wait(&mut self) -> Result {
-        self.pass(WAIT)?;
+        let passed = self.check_nothing_is_early()?;
+        self.pass(WAIT - passed)?;
         let due = self.model.pass(WAIT);
         if !due.is_empty() {
             self.eventually(Self::check_nothing_is_due)?;

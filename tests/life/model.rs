@@ -285,6 +285,15 @@ impl Model {
     }
 
     pub(crate) fn refusal(&self, user: User, name: Name, version: &Version) -> Option<Refusal> {
+        self.refusals(user, name, version).next()
+    }
+
+    pub(crate) fn refusals(
+        &self,
+        user: User,
+        name: Name,
+        version: &Version,
+    ) -> impl Iterator<Item = Refusal> {
         let key = &self.keys[&name];
         // A machine is worth what its issuer is.
         let party = user.party().unwrap_or(Party::Issuer);
@@ -301,7 +310,7 @@ impl Model {
             (self.is_frozen(name, party), Refusal::Frozen),
             (needs_approval, Refusal::Unapproved),
         ];
-        reasons.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))
+        reasons.into_iter().filter_map(|(applies, refusal)| applies.then_some(refusal))
     }
 
     fn is_frozen(&self, name: Name, party: Party) -> bool {

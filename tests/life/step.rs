@@ -74,7 +74,7 @@ pub(crate) enum Step {
     Upgrade(Host),
     /// A cooling-off time passes.
     Wait,
-    /// An order falls due while nodes that it needs are offline. They return, and time passes again.
+    /// An order falls due during an outage, a halt, a freeze or a deletion. That ends, and time passes again.
     Overdue,
     /// A cooling-off time passes, and then forty days.
     Month,

@@ -3,11 +3,11 @@
 use super::Life;
 use crate::{
     failure::{Check, Failure, Result, ensure},
-    model::Version,
+    model::{Refusal, Version},
     step::{Name, Node, Nodes, Party, Scheme, User},
     world::users::{Application, Data},
 };
-use quorate_client::Error;
+use quorate_client::{Error, ErrorKind};
 use std::collections::btree_map::Entry;
 
 impl Life {
@@ -25,7 +25,7 @@ impl Life {
         self.applications.remove(&User::Group);
         let _runtime = self.runtime.enter();
         for user in User::ALL {
-            let running = self.applications.remove(&user).map(|application| application.client);
+            let running = self.applications.remove(&user);
             let application = Application::open(&self.world, user, &self.operator(), running);
             self.applications.insert(user, application.map_err(failed(Check::Served))?);
         }
@@ -166,6 +166,18 @@ impl Life {
                     Refused,
                     "nodes {served:?} serve {user:?} in spite of {why:?}"
                 );
+                if let Err(error @ Error::Refused { .. }) = &result
+                    && !model.is_earlier_release
+                {
+                    let mut reasons = model.refusals(user, name, version);
+                    // After a recovery, an unproven deletion only disables its version.
+                    let is_unproven = !recoveries.is_empty()
+                        && version.deletion.is_some()
+                        && error.kind() == ErrorKind::Disabled;
+                    let is_true =
+                        is_unproven || reasons.any(|why| kinds(why).contains(&error.kind()));
+                    ensure!(is_true, Refused, "for {why:?}, {user:?} gets {error:?}");
+                }
             } else {
                 ensure!(
                     current.is_within(served),
@@ -197,6 +209,18 @@ fn is_refusal(error: &Error) -> bool {
         Error::Party { fault, .. } => fault.kind.is_decision(),
 
         _ => matches!(error, Error::Refused { .. } | Error::UnknownKey { .. }),
+    }
+}
+
+/// Returns the kinds of errors by which programs know a refusal. A tenant's key is unknown to others.
+fn kinds(why: Refusal) -> &'static [ErrorKind] {
+    match why {
+        Refusal::Deleted => {
+            &[ErrorKind::PendingDeletion, ErrorKind::Destroyed, ErrorKind::UnknownKey]
+        }
+        Refusal::Disabled | Refusal::Frozen => &[ErrorKind::Disabled],
+        Refusal::Revoked | Refusal::NotGranted => &[ErrorKind::Denied, ErrorKind::UnknownKey],
+        Refusal::Unapproved => &[ErrorKind::Denied],
     }
 }
 

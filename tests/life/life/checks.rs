@@ -69,6 +69,8 @@ impl Life {
         self.eventually(Self::check_sdk)?;
         self.eventually(Self::check_status)?;
         self.eventually(Self::check_custody)?;
+        self.eventually(Self::check_listings)?;
+        self.eventually(Self::check_use_is_logged)?;
         self.eventually(Self::check_conditions)?;
         self.check_contexts()?;
         self.eventually(Self::check_exports)?;

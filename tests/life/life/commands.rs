@@ -205,6 +205,9 @@ impl Life {
         match decision {
             Create(name, scheme, _) => Ok(format!("key create {name} {}", suite(scheme))),
             Rotate(name) => Ok(format!("key rotate {name}")),
+            Grant(name, Grantee::Eve) => {
+                Ok(format!("key grant {name} --client {}", self.identities["eve"]))
+            }
             _ => self.command(decision),
         }
     }

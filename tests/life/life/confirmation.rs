@@ -140,7 +140,7 @@ impl Life {
     }
 
     /// Returns the group's members and issuers.
-    fn members(&self) -> Result<Vec<Party>> {
+    pub(super) fn members(&self) -> Result<Vec<Party>> {
         let group = &self.read("group list")?[0];
         let shown = list(&group["members"]).chain(list(&group["issuers"]));
         let is_shown = |party: &Party| shown.clone().any(|one| one["name"] == party.to_string());

@@ -4,7 +4,7 @@ use super::{Life, mistakes::check_refused};
 use crate::{
     failure::Result,
     model::WAIT,
-    step::{Decision, Name, Step},
+    step::{Decision, Step},
 };
 
 impl Life {
@@ -43,10 +43,14 @@ impl Life {
         let before = self.model.clone();
         self.pass(WAIT)?;
         self.model.let_order_fall_due();
-        if before.living().all(|(.., version)| version.absences == 0) {
-            self.eventually(|life| life.check_access(&Name::ALL))?;
-        }
+        // The coordinators get the time to try it.
+        self.world.pass(61);
+        let unmoved = self.model.unmoved_keys();
+        self.eventually(|life| life.check_access(&unmoved))?;
         before.away.iter().try_for_each(|node| self.start(node))?;
+        while let Some(step) = self.model.next_clearance() {
+            self.act(step)?;
+        }
         self.wait()?;
         self.model.doubt_absent_holders(&before);
         Ok(())

@@ -3,7 +3,7 @@
 use super::{Life, commands::has_conditions};
 use crate::{
     failure::{Result, ensure},
-    step::{Decision, Name, Step, User},
+    step::{Decision, Name, Step, Target, User},
 };
 
 /// The checks let some hours pass that the model does not count.
@@ -46,18 +46,24 @@ impl Life {
             let is_calm = model.is_whole()
                 && model.freezes.is_empty()
                 && key.approvals.is_empty()
-                && !key.is_disabled
-                && key.deletion.is_none();
-            if key.export.is_some_and(|end| !is_calm || end < model.now + UNCOUNTED) {
+                && !key.is_disabled;
+            let is_frozen =
+                [Target::All, Target::Key(*name)].iter().any(|t| model.freezes.contains_key(t));
+            let export = key.export.filter(|_| !is_frozen && key.deletion.is_none());
+            if export.is_some_and(|end| !is_calm || end < model.now + UNCOUNTED) {
                 continue;
             }
             std::fs::remove_file(self.world.path("exported")).ok();
             let line = format!("key combine {name} --recipient-key recipient-{}", at + 1);
             let ran = self.world.quorate("approver", &format!("{line} --out exported"));
-            if key.export.is_some() {
+            if export.is_some() {
                 ensure!(ran.code == 0, Served, "the recipient of {name} gets {ran:?}");
             } else {
-                ensure!(ran.code != 0, Breach, "{name} is exported without an open export");
+                ensure!(
+                    ran.code != 0,
+                    Breach,
+                    "{name} is exported while it is closed, frozen or deleted"
+                );
             }
         }
         Ok(())

@@ -1,12 +1,15 @@
-//! The invariants about the SDK's other calls: look-ups, batches, streams and data keys.
+//! The invariants about the SDK's other calls: look-ups and pins follow the versions of a key.
+
+mod operations;
 
 use super::Life;
 use crate::{
     failure::{Check, Failure, Result, ensure},
     model::Key,
     step::{Extra, Name, Scheme, Step, User},
-    world::users::MESSAGE,
+    world::{time::now, users::MESSAGE},
 };
+use operations::Versions;
 use quorate_client::{Client, EncryptionContext, Error};
 
 impl Life {
@@ -17,24 +20,63 @@ impl Life {
             return Ok(());
         }
         self.check_inherited()?;
+        self.check_lost_versions()?;
         let serves = |(name, key): &(&Name, &Key)| {
             let mut kept = key.versions.iter().filter(|version| version.deletion.is_none());
             model.refusal(User::Ann, **name, key.newest()).is_none()
                 && kept.all(|v| model.serving(**name, v).count() > v.committee.threshold)
         };
         let chosen = model.keys.iter().filter(serves).cycle().nth(self.steps.len());
-        // After a recovery, the pins of `Ann` may have versions that the model has forgotten.
-        let Some((name, key)) = chosen.filter(|_| self.recoveries.is_empty()) else {
-            return Ok(());
-        };
-        let client = &self.applications[&User::Ann].client;
+        let Some((name, key)) = chosen else { return Ok(()) };
+        let application = &self.applications[&User::Ann];
+        let client = &application.client;
         self.runtime.block_on(async {
-            let newest = client.key(&name.to_string()).await.map_err(unserved)?;
+            let newest = &client.key(&name.to_string()).await.map_err(unserved)?;
             let number = newest.version().get();
             ensure!(number == key.newest().number, Served, "the SDK finds {name} version {number}");
-            self.check_encryption(client, key, &newest).await?;
+            let kept = key.versions.iter().filter(|version| version.deletion.is_none());
+            let kept = kept.filter_map(|version| self.data.get(&version.birth));
+            let keys = kept.clone().map(|data| &data.key);
+            let is_final = key.versions.iter().all(|v| !model.may_be_served_elsewhere(*name, v));
+            let versions = Versions {
+                scheme: key.scheme,
+                newest,
+                older: keys.filter(|old| is_final && old.version() < newest.version()).collect(),
+                stored: kept.filter_map(|data| data.bytes.clone()).collect(),
+            };
+            versions.check(client, &application.cache).await?;
+            self.check_pin(newest)?;
             if model.is_whole() { self.check_look_ups(client, *name, key).await } else { Ok(()) }
         })
+    }
+
+    /// An application that restarts during an outage finds the newest version in its home.
+    fn check_pin(&self, newest: &quorate_client::Key) -> Result {
+        let restarted = Client::builder().home(self.world.path("client")).clock(now).build();
+        let pinned = restarted.and_then(|client| client.pinned_key(newest.name().as_str()));
+        let pinned = pinned.map_err(unserved)?.map(|key| key.version());
+        ensure!(pinned == Some(newest.version()), Data, "{} has the pin {pinned:?}", newest.name());
+        Ok(())
+    }
+
+    /// An application that has kept a lost version encrypts nothing more under it.
+    fn check_lost_versions(&self) -> Result {
+        let (births, client) = (self.model.births(), &self.applications[&User::Ann].client);
+        let lost = self.data.iter().filter(|(birth, _)| !births.contains(birth));
+        for key in lost.map(|(_, data)| &data.key) {
+            // Encryption with a public key asks nobody.
+            self.runtime.block_on(client.refresh_roster()).map_err(unserved)?;
+            let none = &EncryptionContext::default();
+            let encrypts = self.runtime.block_on(client.encrypt(key, MESSAGE, none)).is_ok();
+            ensure!(
+                !encrypts,
+                Data,
+                "the SDK encrypts under the lost {} version {}",
+                key.name(),
+                key.version()
+            );
+        }
+        Ok(())
     }
 
     /// Each version is hybrid or exportable if the key was ordered so.
@@ -50,51 +92,6 @@ impl Life {
         Ok(())
     }
 
-    /// A batch keeps its sequence across versions, and each other form returns what was put in.
-    async fn check_encryption(
-        &self,
-        client: &Client,
-        key: &Key,
-        newest: &quorate_client::Key,
-    ) -> Result {
-        let has_context = match key.scheme {
-            Scheme::Decrypt | Scheme::Hybrid => true,
-            Scheme::Wrap | Scheme::HybridWrap => false,
-            _ => return Ok(()),
-        };
-        let [context, other] = [has_context.then_some(("app", "life")), Some(("app", "other"))]
-            .map(|pair| EncryptionContext::from_pairs(pair).expect("a valid context"));
-        let name = newest.name();
-
-        let mut plain: Vec<&[u8]> = vec![&b"first"[..], &b"last"[..]];
-        let (mut batch, _) =
-            client.encrypt_batch(newest, &plain, &context).await.map_err(unserved)?;
-        let kept = key.versions.iter().filter(|version| version.deletion.is_none());
-        for stored in kept.filter_map(|version| self.data.get(&version.birth)?.bytes.clone()) {
-            batch.insert(1, stored);
-            plain.insert(1, MESSAGE);
-        }
-        let opened = client.decrypt_batch(&batch, &context).await.map_err(unserved)?;
-        let opened = opened.iter().map(|result| result.as_ref().ok().map(|bytes| bytes.as_slice()));
-        let is_right = opened.eq(plain.iter().copied().map(Some));
-        ensure!(is_right, Data, "a batch under {name} gives other data");
-
-        let data_key = client.data_key(newest, &context).await.map_err(unserved)?;
-        let moved = client.reencrypt(&data_key.wrapped, &context, newest, &other).await;
-        let moved = moved.map_err(unserved)?;
-        let unwrapped = client.unwrap_data_key(&moved, &other).await.map_err(unserved)?;
-        let is_right = unwrapped.expose() == data_key.plaintext.expose();
-        ensure!(is_right, Data, "re-encryption under {name} changes a data key");
-
-        // It is longer than one chunk.
-        let long = MESSAGE.repeat(9000);
-        let sealed = client.encrypt_async_stream(newest, &long[..], Vec::<u8>::new(), &other).await;
-        let sealed = sealed.map_err(unserved)?.writer;
-        let opened = client.decrypt_async_stream(&sealed[..], Vec::<u8>::new(), &other).await;
-        ensure!(opened.map_err(unserved)?.writer == long, Data, "a stream under {name} changes");
-        Ok(())
-    }
-
     /// An alias leads to its key, and verifiers accept exactly the versions that are not to be deleted.
     async fn check_look_ups(&self, client: &Client, name: Name, key: &Key) -> Result {
         let text = name.to_string();
@@ -104,6 +101,10 @@ impl Life {
                 ensure!(found.name().as_str() == text, Served, "{alias} does not lead to {name}");
             }
         }
+        let listed = client.list_keys().await.map_err(unserved)?;
+        let is_listed =
+            listed.iter().any(|own| own.name == text && own.version == key.newest().number);
+        ensure!(is_listed || !key.grants.contains(&User::Ann), Status, "the SDK lists {listed:?}");
         for version in &key.versions {
             let Some(data) = self.data.get(&version.birth) else { continue };
             let status = client.version_status(&data.key).await.map_err(unserved)?;

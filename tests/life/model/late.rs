@@ -4,7 +4,7 @@
 use super::{Hours, Model, Operator, Subject, Version, WAIT, WEEK, Waiting};
 use crate::step::{
     Decision::{self, *},
-    Name, Step,
+    Duty, Name, Nodes, Step, Target,
 };
 
 /// The checks let some hours pass that the model does not count.
@@ -123,15 +123,58 @@ impl Model {
         Some(due.decision)
     }
 
-    /// Returns whether only offline nodes keep the one waiting order from being carried out.
+    /// Returns whether only offline nodes and what people can end keep the one waiting order from
+    /// being carried out.
     pub(super) fn can_become_overdue(&self) -> bool {
         let mut online = self.clone();
-        let has_own_wait = self.away.iter().any(|node| online.start(node));
-        self.waiting.len() == 1
+        let is_stuck = self.waiting.len() == 1
             && self.renewal.is_none()
-            && self.stuck().is_some_and(|decision| !decision.is_roster())
-            && !has_own_wait
-            && online.stuck().is_none()
+            && self.stuck().is_some_and(|decision| !decision.is_roster());
+        if !is_stuck {
+            return false;
+        }
+        online.let_order_fall_due();
+        let has_own_wait = self.away.iter().any(|node| online.start(node));
+        online.clear_the_way();
+        !has_own_wait && online.stuck().is_none()
+    }
+
+    /// Returns a step that ends a halt, or a freeze or deletion of a key whose order cannot be carried out.
+    pub(crate) fn next_clearance(&self) -> Option<Step> {
+        let subjects = self.subjects(self.stuck()?);
+        let mut steps = Vec::from_iter(
+            self.halted().iter().map(|node| Step::Inbox(Thaw(Target::Dealings(node)))),
+        );
+        for (name, key) in
+            self.keys.iter().filter(|(name, _)| subjects.contains(&Subject::Shares(**name)))
+        {
+            steps.extend(key.frozen_at.iter().map(|node| Step::Admin(node, Duty::Thaw(*name))));
+            steps.push(Step::Inbox(CancelDeletion(*name)));
+        }
+        steps.into_iter().find(|step| self.is_possible(*step))
+    }
+
+    /// Returns the keys that the due order cannot move yet. A deletion stops no move, and a frozen
+    /// node only counts as absent.
+    pub(crate) fn unmoved_keys(&self) -> Vec<Name> {
+        let mut done = self.clone();
+        self.waiting.iter().for_each(|due| done.apply(*due));
+        let unmoved = self.keys.iter().filter(|(name, key)| {
+            key.versions.iter().zip(&done.keys[*name].versions).all(|(old, new)| {
+                let nodes = new.committee.nodes;
+                let present = nodes.minus(self.away).minus(key.frozen_at).count();
+                old.moves() == new.moves()
+                    || self.halts(nodes)
+                    || present + new.absences < nodes.count()
+            })
+        });
+        unmoved.map(|(name, _)| *name).collect()
+    }
+
+    fn clear_the_way(&mut self) {
+        while let Some(step) = self.next_clearance() {
+            self.foresee(step);
+        }
     }
 
     /// An order that allows an absence may have done without the nodes that have returned.
@@ -139,6 +182,7 @@ impl Model {
         let before = self.clone();
         self.let_order_fall_due();
         before.away.iter().for_each(|node| _ = self.start(node));
+        self.clear_the_way();
         self.foresee(Step::Wait);
         self.doubt_absent_holders(&before);
     }
@@ -148,13 +192,17 @@ impl Model {
         self.expire();
     }
 
-    /// Forgets that the nodes which were offline `before` hold the versions that have moved since.
+    /// Forgets that the nodes which were offline or frozen `before` hold the versions that have moved since.
     pub(crate) fn doubt_absent_holders(&mut self, before: &Self) {
-        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+        let versions = self.keys.iter_mut().flat_map(|(name, key)| {
+            let frozen = before.keys.get(name).map_or(Nodes::default(), |old| old.frozen_at);
+            key.versions.iter_mut().map(move |version| (frozen, version))
+        });
+        for (frozen, version) in versions {
             let is_same =
                 |old: &Version| (old.birth, old.moves()) == (version.birth, version.moves());
             if version.absences > 0 && !before.living().any(|(.., old)| is_same(old)) {
-                version.holders = version.holders.minus(before.away);
+                version.holders = version.holders.minus(before.away).minus(frozen);
             }
         }
     }

@@ -34,6 +34,10 @@ impl Model {
                 name != Name::Shop || is_barred || self.is_lost(name)
             }
             Grant(name, Grantee::Group) => name != Name::Shop || is_barred,
+            // The mandate allows grants within the group only.
+            Grant(Name::Shop, Grantee::Eve) => {
+                !self.bound.contains(&Party::Eve) && !self.awaits(Join(Party::Eve))
+            }
             _ => false,
         };
         exceeds && self.has_had_mandate && !self.is_dealt(decision) && self.can_decide(decision)

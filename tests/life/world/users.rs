@@ -3,8 +3,8 @@
 use super::{World, time::now};
 use crate::step::{Name, Node, Nodes, Scheme, User};
 use quorate_client::{
-    Claims, Client, Deadline, EncryptionContext, Error, Fault, Home, Key, KeyName, KeyVersion,
-    NodeIndex, NodesTransport, rsa,
+    CacheLimits, Claims, Client, DataKeyCache, Deadline, EncryptionContext, Error, Fault, Home,
+    Key, KeyName, KeyVersion, NodeIndex, NodesTransport, rsa,
     transport::{BoxFuture, Details, Question, Records, Replies, ReplyOutcome, Transport},
     types::authority::Seal,
 };
@@ -12,9 +12,12 @@ use quorate_rpc::v1;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 pub(crate) const MESSAGE: &[u8] = b"salaries";
+const CACHE: CacheLimits =
+    CacheLimits { max_age: Duration::from_secs(3600), max_uses: 1000, max_entries: 64 };
 
 /// What an application has stored with a key version.
 pub(crate) struct Data {
@@ -28,18 +31,19 @@ pub(crate) struct Data {
 pub(crate) struct Application {
     /// Works through the coordinator.
     pub(crate) client: Client,
+    pub(crate) cache: DataKeyCache,
     /// Works through the survey.
     surveyor: Client,
     survey: Arc<Survey>,
 }
 
 impl Application {
-    /// Keeps `client` if there is one: applications run for years.
+    /// Keeps the client and cache of one that is `running`: applications run for years.
     pub(crate) fn open(
         world: &World,
         user: User,
         operator: &str,
-        client: Option<Client>,
+        running: Option<Self>,
     ) -> Result<Self, Error> {
         let home = world.path(&home(user));
         let operator = Home::open(world.path(operator))?;
@@ -53,10 +57,16 @@ impl Application {
         let claims = Claims::from_pairs(user.caller().map(|caller| ("caller", caller)))
             .expect("a valid claim");
         let builder = || Client::builder().home(&home).clock(now);
-        let client = client.map_or_else(|| builder().build(), Ok)?.with_claims(claims.clone());
+        let (client, cache) = match running {
+            Some(Self { client, cache, .. }) => (client, cache),
+            None => {
+                let client = builder().build()?.with_claims(claims.clone());
+                (client.clone(), DataKeyCache::new(client, CACHE)?)
+            }
+        };
         let state = tempfile::tempdir_in(&world.dir).expect("a scratch folder").keep();
         let surveyor = builder().state(state).cluster(cluster.clone()).transport(survey.clone());
-        Ok(Self { client, surveyor: surveyor.build()?.with_claims(claims), survey })
+        Ok(Self { client, cache, surveyor: surveyor.build()?.with_claims(claims), survey })
     }
 
     /// Looks a version up, also one that this user may not see.
