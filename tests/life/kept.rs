@@ -898,6 +898,12 @@ fn a_lost_key_wraps_under_no_namesake() {
 }
 
 #[test]
+#[ignore = "long"]
+fn two_late_nodes_count_a_renewals_wait() {
+    passes("two-late");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -185,7 +185,11 @@ impl Model {
         self.waiting = staged;
         self.note_late_nodes();
         let has_few_peers = !self.cooling.is_empty() && self.running().count() < 4;
-        if (has_few_peers || !self.waiting.is_empty()) && self.most_peers_needed() > 3 {
+        // The identity that a roster retires attests nothing under that roster.
+        let staged = self.renewal.filter(|_| !self.waiting.is_empty());
+        let (peers, needed) = (self.running(), self.most_peers_needed());
+        let loses_peer = staged.is_some_and(|renewal| peers.without(renewal.node).count() < needed);
+        if loses_peer || (has_few_peers || !self.waiting.is_empty()) && needed > 3 {
             self.behind = self.behind.iter().chain(self.away.iter()).collect();
         }
         due
