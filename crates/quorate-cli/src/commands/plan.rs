@@ -84,7 +84,7 @@ async fn write_file(cx: &Context, path: &Path) -> Result<Report, Failure> {
         .doubts
         .iter()
         .for_each(|doubt| eprintln!("warning: the file may be incomplete: {doubt}"));
-    text_file::write(path, &export(&snapshot.expected()).map_err(Failure::new)?)?;
+    text_file::write(path, &export(&snapshot).map_err(Failure::new)?)?;
     Ok(Report::new(format!("written to {}", path.display()), json!({ "file": path })))
 }
 

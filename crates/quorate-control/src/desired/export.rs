@@ -26,11 +26,12 @@ struct Exporter<'a> {
     usual: Shape,
 }
 
-/// Returns the file that states a snapshot, unless a part of that is unknown.
-pub fn export(snapshot: &Snapshot) -> Known<String> {
-    if let Some((_, reason)) = snapshot.unknown().next() {
+/// Returns the file that states a cluster once its waits are over, unless a part of it is unknown.
+pub fn export(today: &Snapshot) -> Known<String> {
+    if let Some((_, reason)) = today.unknown().next() {
         return Err(reason.clone());
     }
+    let snapshot = &today.expected();
     let mut shapes = BTreeMap::<_, usize>::new();
     for (_, key) in snapshot.operators_keys() {
         let terms = &key.newest().terms;
@@ -49,6 +50,9 @@ pub fn export(snapshot: &Snapshot) -> Known<String> {
         file.table("defaults").set("threshold", threshold).set("allow_absent", absent);
     }
     exporter.rules(&mut file);
+    // A file without this line would keep the rule, and read its mandates as hybrid.
+    let ends_hybrid = !exporter.rules.is_hybrid && today.rules.as_ref().is_ok_and(|r| r.is_hybrid);
+    file.set_if(ends_hybrid, "hybrid", false);
     file.table("clients");
     for (name, key) in &clients {
         file.set(&name_of(name), quoted(key));

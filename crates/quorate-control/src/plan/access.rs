@@ -143,7 +143,9 @@ impl Planner<'_> {
                 return false;
             }
         };
-        self.order(phase, Action::SetKeyState(SetKeyState { disabled, ..state }));
+        let mut state = SetKeyState { disabled, ..state };
+        state.disable_deleted_versions();
+        self.order(phase, Action::SetKeyState(state));
         true
     }
 

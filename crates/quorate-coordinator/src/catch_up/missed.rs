@@ -15,9 +15,9 @@ use quorate_rpc::{
     v1::{SubmitOrderRequest, orders_client::OrdersClient},
 };
 use quorate_types::{
-    Fingerprint, Format, Hash, NodeIndex, authority::lineage::is_marked, order::order_hash,
+    Fingerprint, Format, Hash, NodeIndex, Revised, authority::lineage::is_marked, order::order_hash,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 /// The number of missed orders above which chains are delivered in pages.
 const PAGING_THRESHOLD: usize = 64;
@@ -78,6 +78,7 @@ impl CatchUp {
             // The sort is stable, so the orders of one roster keep their sequence.
             orders.sort_by_key(|bytes| roster_version(bytes));
         }
+        put_unmarked_first(&mut orders);
         let mut any_applied = false;
         let mut refused = Vec::new();
         // A single order costs a call and a flush, while a page shares both among its orders.
@@ -166,6 +167,28 @@ fn drop_unneeded(fingerprint: &Fingerprint, orders: &mut Vec<Vec<u8>>) {
         let is_named = named.contains(&order_hash(fingerprint, &order.to_bytes()));
         order.action.revises().filter(|_| !is_named)
     });
+}
+
+/// Moves each revision without a lineage before those with one that reach its number. A node would
+/// refuse it after them, as it would a recovery's restatement after a withdrawal that was found late.
+fn put_unmarked_first(orders: &mut Vec<Vec<u8>>) {
+    let mut marked: HashMap<Revised, Vec<(u64, usize)>> = HashMap::new();
+    let mut placed = Vec::with_capacity(orders.len());
+    for (at, bytes) in orders.drain(..).enumerate() {
+        let order = parse_order(&bytes);
+        let mut rival = None;
+        if let Some((subject, revision)) = order.as_ref().and_then(|order| order.action.revises()) {
+            let earlier = marked.entry(subject).or_default();
+            if order.as_ref().is_some_and(is_marked) {
+                earlier.push((revision, at));
+            } else {
+                rival = earlier.iter().find(|(other, _)| *other >= revision).map(|(_, at)| *at);
+            }
+        }
+        placed.push(((rival.unwrap_or(at), rival.is_none()), bytes));
+    }
+    placed.sort_by_key(|(place, _)| *place);
+    orders.extend(placed.into_iter().map(|(_, bytes)| bytes));
 }
 
 fn roster_version(bytes: &[u8]) -> u32 {

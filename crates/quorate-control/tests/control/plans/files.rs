@@ -1,6 +1,6 @@
 //! What a file's settings mean, and what a check says about them.
 
-use super::scenario::{compare, finished, parse};
+use super::scenario::{compare, decisions, finished, parse};
 use crate::world::{self, CLIENTS, key_name};
 use quorate_board::freeze::Target;
 use quorate_control::{
@@ -139,6 +139,18 @@ fn only_an_explicit_line_enables_a_key() {
     let plan = planned(&disabled, "[keys.k0]\ndisabled = false");
     assert!(matches!(plan.remarks[..], [Remark::Restores { .. }]));
     assert!(!finished(&disabled, &plan).state(&key_name(0)).unwrap().disabled.any());
+}
+
+#[test]
+fn enabled_key_keeps_a_deleted_version_disabled() {
+    let mut cluster = cluster(&["[keys.k0]", "[keys.k0]\ndisabled = true"]);
+    let mut state = cluster.state(&key_name(0)).unwrap().clone();
+    let deletions = [(KeyVersion::FIRST, cluster.now.plus(1 << 30))].into();
+    state.set_version_deletions(&deletions, cluster.now).unwrap();
+    cluster.enact(&cluster.draft(Action::SetKeyState(state)));
+    let enabled = finished(&cluster, &planned(&cluster, "[keys.k0]\ndisabled = false"));
+    let disabled = &enabled.state(&key_name(0)).unwrap().disabled;
+    assert_eq!(*disabled, Disabled::Versions(vec![KeyVersion::FIRST]));
 }
 
 #[test]
@@ -329,6 +341,18 @@ fn doubt_fails_a_check() {
     let mut cluster = cluster(&["[keys.k0]"]);
     cluster.doubts.insert(Doubt::SilentQuorum(key_name(0)));
     assert!(drifts(&cluster, &file("[keys.k0]")));
+}
+
+#[test]
+fn export_keeps_a_mandate_while_the_hybrid_rule_ends() {
+    let mut cluster = cluster(&[
+        "[mandates.'a/']\nclient = 'c0'\nquota = 1",
+        "[rules]\nhybrid = true\ncooling_off = '1d'",
+    ]);
+    let steps = planned(&cluster, "[rules]\nhybrid = false").steps();
+    assert!(decisions(&steps).all(|end| cluster.submit(end) > 0));
+    let (_, plan) = compare(&cluster, &parse(&export(&cluster).unwrap()));
+    assert_eq!(plan.proposed().count(), 0);
 }
 
 #[test]
