@@ -116,6 +116,8 @@ impl Generator {
             (Extra::Strict, seed % 17 < 8),
             // A file would have to state the dates.
             (Extra::ShortGrants, !has_plans),
+            // A file has that member.
+            (Extra::BareGroup, !has_plans),
         ];
         let extras = extras.into_iter().filter(|(_, has)| *has && seed >= FIRST_STAGED);
         let clients = [Party::Gateway, Party::Eve, Party::Issuer].map(Decision::AddClient);
@@ -158,8 +160,9 @@ impl Generator {
             let upgrades = model.outdated.iter().map(|host| Step::Upgrade(*host));
             return upgrades.filter(|step| model.is_possible(*step)).choose(&mut self.rng);
         }
-        // The last step may have added this client too.
-        self.skip_if(|step| matches!(step, Step::Inbox(_)) && !model.is_possible(step));
+        // The last step may have added this client too, or ended otherwise than foreseen.
+        let may_lapse = |step| matches!(step, Step::Inbox(_) | Step::Fetch | Step::Restore(_));
+        while self.skip_if(|step| may_lapse(step) && !model.is_possible(step)) {}
         if self.queued.is_empty() && self.has_stages {
             let step = self.open(model).or_else(|| self.work_on_procedure(model));
             self.queued = step.into_iter().collect();
@@ -184,6 +187,17 @@ impl Generator {
             let order: fn(Name) -> Decision =
                 if deletes { Decision::Delete } else { Decision::Disable };
             self.queued.push_back(Step::Inbox(order(Name::Shop)));
+        }
+        // Operators copy the backup once it has a new rule, and now and then they need that copy.
+        if self.has_stages && self.queued.is_empty() && is_rule(step) && self.rng.random_bool(0.4) {
+            let mut later = model.clone();
+            later.simulate(step);
+            if later.is_possible(Step::Fetch) {
+                later.fetch();
+                let restore = Step::Restore(Confirm::AtOnce);
+                let restores = later.is_possible(restore) && self.rng.random_bool(0.4);
+                self.queued.extend([Step::Fetch].into_iter().chain(restores.then_some(restore)));
+            }
         }
         // After a large change, people ask whether all is well.
         let is_large = match step {
@@ -371,6 +385,14 @@ impl Generator {
             (u32::from(self.has_stages) * 40 * FAVOURED, vec![Step::RestartNodes]),
         ]
     }
+}
+
+fn is_rule(step: Step) -> bool {
+    let (Step::Inbox(decision) | Step::File(decision)) = step else { return false };
+    matches!(
+        decision.kind(),
+        Kind::CoolOff | Kind::RequireApproval | Kind::Freeze | Kind::RequireHybrid
+    )
 }
 
 type Way = fn(Decision) -> Step;

@@ -904,6 +904,66 @@ fn two_late_nodes_count_a_renewals_wait() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_key_awaits_the_end_of_the_owners_rule() {
+    passes("owner-end");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_frozen_holder_orders_nothing() {
+    passes("frozen-holder");
+}
+
+#[test]
+#[ignore = "long"]
+fn the_last_member_leaves_a_group() {
+    passes("empty-group");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_restore_keeps_a_keys_cooling_off() {
+    passes("restored-wait");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_file_disables_a_key_with_a_deleted_version() {
+    passes("half-disabled");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_file_enables_a_key_with_a_deleted_version() {
+    passes("enable-deleted");
+}
+
+#[test]
+#[ignore = "long"]
+fn an_export_keeps_a_mandate_as_it_is() {
+    passes("export-hybrid");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_destroyed_version_holds_up_no_move() {
+    passes("destroyed-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_newcomer_takes_a_restatement_before_a_late_withdrawal() {
+    passes("late-restatement");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_restore_may_know_later_absences() {
+    passes("later-absences");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

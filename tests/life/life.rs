@@ -233,6 +233,7 @@ impl Life {
                         Ok(())
                     }
                     Extra::ShortGrants => Ok(()),
+                    Extra::BareGroup => self.order("group remove web approver")?.ok().map(drop),
                     Extra::SecondCoordinator => self.add_coordinator(),
                     Extra::Traffic => self.start_traffic(),
                 }

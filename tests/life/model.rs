@@ -53,6 +53,7 @@ pub(crate) struct Model {
     pub(crate) has_traffic: bool,
     is_strict: bool,
     pub(crate) has_short_grants: bool,
+    has_bare_group: bool,
     /// The machines that still have the last release.
     pub(crate) outdated: BTreeSet<Host>,
     /// The indices that were ever in the roster.
@@ -177,6 +178,8 @@ pub(crate) struct Version {
     pub(crate) ordered: Option<Committee>,
     /// The number of absent members that its newest order allows.
     pub(crate) absences: usize,
+    /// The number that a newer order than its backup allows, which a restore may know.
+    pub(crate) later_absences: Option<usize>,
     former: Vec<Committee>,
     /// Other committees that a restore may give it: one that is newer than the backup, or that of the
     /// backup if its threshold is higher.

@@ -10,7 +10,7 @@ use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 /// Tells the steps of one kind that serve a purpose.
 pub(super) type Wish = (Kind, fn(Step) -> bool);
 
-const OPENINGS: [&[Wish]; 6] = [
+const OPENINGS: [&[Wish]; 7] = [
     &[(Kind::Rotate, |step| matches!(step, Step::Inbox(_)))],
     &[
         (Kind::Grant, |step| matches!(step, Step::Inbox(Grant(_, Grantee::Group)))),
@@ -21,6 +21,7 @@ const OPENINGS: [&[Wish]; 6] = [
         (Kind::GiveMandate, |step| matches!(step, Step::Inbox(_))),
         (Kind::Create, |step| matches!(step, Step::Holder(Create(Name::Shop, ..)))),
     ],
+    &[(Kind::DeleteVersion, |step| matches!(step, Step::Inbox(_)))],
     &[(Kind::StartBackups, |step| matches!(step, Step::Inbox(_)))],
     &[(Kind::ScheduleRotation, |step| matches!(step, Step::Inbox(_)))],
 ];

@@ -30,12 +30,27 @@ impl Life {
                 && (is_revoked || is_member == model.members.contains(&party));
             ensure!(is_right, Status, "{party} is listed with {clients} and {members:?}");
         }
+        self.check_waits()?;
         let mut keys = model.keys.iter().filter(|(_, key)| key.deletion.is_none()).cycle();
         let Some((name, key)) = keys.nth(self.steps.len()) else { return Ok(()) };
         // A plan may or may not withdraw the grant of a revoked client.
         let counts = |to: &Grantee| to.party().is_none_or(|party| !model.revoked.contains(&party));
         let wrong = &self.granted(*name)? ^ &key.grants;
         ensure!(!wrong.iter().any(counts), Status, "the grants of {name} differ in {wrong:?}");
+        Ok(())
+    }
+
+    /// The nodes enforce a cooling-off for the cluster and for the keys that have one, and for no others.
+    fn check_waits(&self) -> Result {
+        let (model, shown) = (&self.model, self.read("cooling-off show")?);
+        let kept = model.keys.iter().filter(|(_, key)| key.deletion.is_none());
+        for name in kept.map(|(name, _)| Some(*name)).chain([None]) {
+            let key = name.map(|name| name.to_string());
+            let is_shown = list(&shown["rules"])
+                .any(|rule| rule["key"].as_str() == key.as_deref() && rule["seconds"] != 0);
+            let is_right = is_shown == model.cooling.contains(&name);
+            ensure!(is_right, Status, "for {name:?}, the nodes have the waits {shown}");
+        }
         Ok(())
     }
 

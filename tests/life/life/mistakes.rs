@@ -28,7 +28,8 @@ impl Life {
         check_refused(&self.world.quorate("client", &self.holders_command(decision)?))
     }
 
-    /// The holder cannot undo what operators have just ordered about its key's state.
+    /// The holder cannot undo what operators have just ordered about its key's state, nor act under
+    /// their freeze.
     pub(super) fn check_precedence(&self, ordered: Decision) -> Result {
         let model = &self.model;
         if model.mandate.is_none() || model.is_earlier_release || !model.outdated.is_empty() {
@@ -37,6 +38,12 @@ impl Life {
         match ordered {
             Decision::Disable(Name::Shop) => self.overreach(Decision::Enable(Name::Shop)),
             Decision::Delete(Name::Shop) => self.overreach(Decision::CancelDeletion(Name::Shop)),
+            Decision::Freeze(_) | Decision::FreezeAlone(_) => {
+                let orders = [Decision::Disable(Name::Shop), Decision::Rotate(Name::Shop)];
+                let mut barred =
+                    orders.into_iter().filter(|d| model.is_possible(Step::Overreach(*d)));
+                barred.try_for_each(|order| self.overreach(order))
+            }
             _ => Ok(()),
         }
     }

@@ -270,10 +270,13 @@ impl Life {
                 if let Some(moved) =
                     shown.map(committee).filter(|shown| alternatives.contains(shown))
                 {
-                    if moved != version.committee {
-                        let order = later.iter().rfind(|(committee, _)| *committee == moved);
-                        let absences = order.map_or(version.absences, |(_, absences)| *absences);
-                        version.absences = absences.min(moved.most_absences());
+                    let order = later.iter().rfind(|(committee, _)| *committee == moved);
+                    let absences = order.map_or(version.absences, |(_, absences)| *absences);
+                    let absences = absences.min(moved.most_absences());
+                    if moved == version.committee {
+                        version.later_absences = Some(absences);
+                    } else {
+                        version.absences = absences;
                     }
                     (version.committee, version.holders) = (moved, moved.nodes);
                 }

@@ -234,8 +234,8 @@ impl Life {
     }
 
     /// Each version that has followed a new identity has the terms of the operators' newest order.
-    pub(super) fn check_terms(&self, before: &Model) -> Result {
-        for (name, number, version) in self.model.living() {
+    pub(super) fn check_terms(&mut self, before: &Model) -> Result {
+        for (name, number, version) in self.model.clone().living() {
             if before
                 .living()
                 .any(|(.., old)| old.birth == version.birth && old.moves() == version.moves())
@@ -244,8 +244,14 @@ impl Life {
             }
             let key = self.read(&format!("key show {name} --version {number}"))?;
             let absences = key["q"].as_u64().map(|q| list(&key["committee"]).count() - q as usize);
-            let (shown, right) =
-                ((committee(&key), absences), (version.committee, Some(version.absences)));
+            let allowed = version
+                .later_absences
+                .filter(|later| Some(*later) == absences)
+                .unwrap_or(version.absences);
+            for own in self.model.key_mut(name).versions.iter_mut().filter(|v| v.number == number) {
+                (own.absences, own.later_absences) = (allowed, None);
+            }
+            let (shown, right) = ((committee(&key), absences), (version.committee, Some(allowed)));
             ensure!(shown == right, Terms, "{name} version {number} has {shown:?}, not {right:?}");
             // A schedule covers the versions that existed when it was ordered.
             if self.model.keys[&name].has_refreshes && number == 1 {

@@ -30,6 +30,7 @@ impl Model {
                 }
             }
             Step::With(Extra::Strict) => self.is_strict = true,
+            Step::With(Extra::BareGroup) => self.has_bare_group = true,
             Step::With(Extra::ShortGrants) => self.has_short_grants = true,
             Step::Upgrade(host) => self.upgrade(host),
             Step::Late(decision) => self.submit_late(decision),

@@ -211,8 +211,15 @@ impl Model {
         !self.is_mandate_paused() && self.mandate.as_ref().map(|m| m.committee) == file.mandate
     }
 
-    /// Returns whether the file lists a revoked client as a client, for which it must be refused.
+    /// Returns whether the file must be refused: it lists a revoked client as a client, or has a new
+    /// key that breaks the owner's rule before its end is in effect.
     pub(crate) fn refuses_file(&self) -> bool {
+        let is_new = |name: &Name| !self.keys.contains_key(name) && !self.is_lost(*name);
+        let mut new =
+            self.file().keys.iter().filter(|(name, _)| is_new(name) && !self.unborn.contains(name));
         self.revoked.iter().any(|party| self.file().has(Client(*party)))
+            || self.waiting.is_empty()
+                && self.file().wants(OwnerRule) == Some(false)
+                && new.any(|(_, terms)| !self.owner_allows(terms.committee))
     }
 }

@@ -141,6 +141,15 @@ impl Model {
             if !self.rivals(decision).is_empty() {
                 return None;
             }
+            // Operators sign no version that breaks the owner's rule while that is in force.
+            let placed = match decision {
+                Create(.., committee) => Some(committee),
+                StartRotation(name) => Some(state.keys[&name].newest().committee),
+                _ => None,
+            };
+            if placed.is_some_and(|committee| !self.owner_allows(committee)) {
+                return None;
+            }
             if self.awaits_substitute(decision, file) {
                 continue;
             }

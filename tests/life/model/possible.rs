@@ -89,6 +89,7 @@ impl Model {
                         self.is_earlier_release || self.has_second_coordinator || self.has_traffic
                     }
                     Extra::Strict => self.is_strict,
+                    Extra::BareGroup => self.has_bare_group,
                     Extra::ShortGrants => self.has_short_grants,
                     Extra::SecondCoordinator => self.has_second_coordinator,
                     Extra::Traffic => self.has_traffic,

@@ -24,6 +24,7 @@ impl Model {
             deletion: None,
             ordered: None,
             absences: committee.nodes.minus(holders).count(),
+            later_absences: None,
             in_former_homes: Nodes::default(),
             was_overdue: false,
             former: Vec::new(),

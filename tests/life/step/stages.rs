@@ -78,15 +78,18 @@ pub(crate) enum Extra {
     Strict,
     /// The operators' grants for `Eve` and the group expire within forty days.
     ShortGrants,
+    /// The group loses the member with which it was founded, so that it can be empty.
+    BareGroup,
 }
 
 impl Extra {
-    pub(crate) const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::EarlierRelease,
         Self::SecondCoordinator,
         Self::Traffic,
         Self::Strict,
         Self::ShortGrants,
+        Self::BareGroup,
     ];
 }
 
