@@ -298,6 +298,13 @@ impl Generator {
             Rotate if self.has_stages && model.keys.values().all(|key| key.versions.len() == 1) => {
                 return 12 * FAVOURED;
             }
+            // A new version follows a key that has moved.
+            Rotate
+                if self.has_stages
+                    && model.keys.values().any(|key| key.newest().has_other_committee()) =>
+            {
+                return 24 * FAVOURED;
+            }
             ScheduleRotation if self.has_stages && model.away.count() > 0 => return 6 * FAVOURED,
             Create => {
                 return [60 * FAVOURED, 3 * FAVOURED, FAVOURED][model.living().count().min(2)];
@@ -345,7 +352,11 @@ impl Generator {
     fn events(&self, model: &Model) -> Vec<(u32, Vec<Step>)> {
         let theme = |theme: Theme| self.themes[theme as usize];
         let waiting = model.waiting.len() as u32;
-        let has_date = !model.short_grants().is_empty() || !model.due_schedules().is_empty();
+        let refreshes_several =
+            model.has_refresh_rule && model.keys.values().any(|key| key.versions.len() > 1);
+        let has_date = !model.short_grants().is_empty()
+            || !model.due_schedules().is_empty()
+            || refreshes_several;
         let is_short_of_one =
             self.has_stages && (model.away.count() == 1 || !model.due_schedules().is_empty());
         let confirms = [Confirm::AtOnce, Confirm::AtOnce, Confirm::AfterEnablingKeys];

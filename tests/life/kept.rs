@@ -964,6 +964,12 @@ fn a_restore_may_know_later_absences() {
 }
 
 #[test]
+#[ignore = "long"]
+fn the_rule_refreshes_every_version() {
+    passes("rule-versions");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -468,6 +468,10 @@ impl Version {
         self.former.len()
     }
 
+    pub(crate) fn has_other_committee(&self) -> bool {
+        self.former.first().is_some_and(|first| *first != self.committee)
+    }
+
     fn is_damaged(&self, node_to_repair: Option<Node>) -> bool {
         let lacking = self.committee.nodes.minus(self.holders);
         self.replaced.count() > 0 || node_to_repair.is_some_and(|node| lacking.has(node))

@@ -10,7 +10,7 @@ use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 /// Tells the steps of one kind that serve a purpose.
 pub(super) type Wish = (Kind, fn(Step) -> bool);
 
-const OPENINGS: [&[Wish]; 7] = [
+const OPENINGS: [&[Wish]; 8] = [
     &[(Kind::Rotate, |step| matches!(step, Step::Inbox(_)))],
     &[
         (Kind::Grant, |step| matches!(step, Step::Inbox(Grant(_, Grantee::Group)))),
@@ -22,6 +22,7 @@ const OPENINGS: [&[Wish]; 7] = [
         (Kind::Create, |step| matches!(step, Step::Holder(Create(Name::Shop, ..)))),
     ],
     &[(Kind::DeleteVersion, |step| matches!(step, Step::Inbox(_)))],
+    &[(Kind::StartRefreshRule, |step| matches!(step, Step::Plan(_)))],
     &[(Kind::StartBackups, |step| matches!(step, Step::Inbox(_)))],
     &[(Kind::ScheduleRotation, |step| matches!(step, Step::Inbox(_)))],
 ];
@@ -40,7 +41,10 @@ impl Generator {
             let mut decisions = decisions(kind, model);
             decisions.retain(|decision| self.has_scheme_of(*decision));
             decisions.shuffle(&mut self.rng);
-            let mut steps = decisions.into_iter().flat_map(|d| [Step::Inbox(d), Step::Holder(d)]);
+            let plans = |d| self.has_plans.then_some(Step::Plan(d));
+            let mut steps = decisions
+                .into_iter()
+                .flat_map(|d| [Step::Inbox(d), Step::Holder(d)].into_iter().chain(plans(d)));
             if let Some(step) = steps.find(|step| fulfils(*step) && model.is_possible(*step)) {
                 return Some(step);
             }
