@@ -202,7 +202,14 @@ async fn as_in_effect(operator: &Operator, ordered: SetGroup) -> SetGroup {
         Ok(Action::SetGroup(group)) if group.revision >= ordered.revision => {
             SetGroup { revision: ordered.revision, ..group }
         }
-        _ => ordered,
+        Ok(_) => ordered,
+        Err(error) => {
+            eprintln!(
+                "warning: group {} may list members who have lost access: {error}",
+                ordered.name
+            );
+            ordered
+        }
     }
 }
 
