@@ -3,7 +3,7 @@
 
 use crate::snapshot::{Key, Known, Snapshot};
 use quorate_board::freeze::Target;
-use quorate_types::{CreateKey, KeyName, KeyVersion, NodeIndex, SetKeyState};
+use quorate_types::{CreateKey, KeyName, KeyVersion, NodeIndex};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is known of a renewal beside the snapshot.
@@ -45,14 +45,11 @@ pub fn concerns<'s>(
     snapshot.freezes.as_ref().map_err(Clone::clone)?;
     let mut found = BTreeMap::<_, BTreeSet<_>>::new();
     for (name, key) in snapshot.keys.as_ref().map_err(Clone::clone)? {
-        let state = snapshot.state(name);
-        let dates = state.map(SetKeyState::version_deletions).unwrap_or_default();
-        // Nodes keep the records of a destroyed version, which no longer moves.
-        let is_kept = |terms: &&CreateKey| {
-            let ends = [state.and_then(|state| state.deletion), dates.get(&terms.version).copied()];
-            ends.into_iter().flatten().all(|end| snapshot.now < end)
-        };
-        let versions = key.versions.values().filter(|v| v.exists).map(|v| &v.terms).filter(is_kept);
+        let end = snapshot.state(name).and_then(|state| state.deletion);
+        if end.is_some_and(|end| end <= snapshot.now) {
+            continue;
+        }
+        let versions = snapshot.kept_versions(key).map(|version| &version.terms);
         for terms in versions.filter(|terms| terms.committee.member(renewal.node).is_some()) {
             for concern in about_version(snapshot, renewal, key, terms) {
                 found.entry(concern).or_default().insert(name);

@@ -210,6 +210,8 @@ async fn lost_version_gives_way() {
     let again = client.key("demo").await.unwrap();
     assert_eq!(again.version(), lost.version());
     assert_ne!(again.public().public_key(), lost.public().public_key());
+    assert!(client.version_status(&lost).await.unwrap().is_retired);
+    assert!(!client.version_status(&again).await.unwrap().is_retired);
 }
 
 #[tokio::test]

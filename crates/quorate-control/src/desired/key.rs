@@ -257,7 +257,7 @@ impl Resolver<'_> {
 /// Returns the committees of a key's versions, newest first, and that of its schedule.
 pub(super) fn committees<'a>(snapshot: &'a Snapshot, name: &KeyName) -> Vec<&'a Committee> {
     let Some(key) = snapshot.key(name) else { return Vec::new() };
-    let versions = key.versions.values().rev().filter(|version| version.exists);
+    let versions = snapshot.kept_versions(key).rev();
     let scheduled = snapshot.running_rotation(key).map(|rotation| &rotation.schedule.create);
     versions.map(|version| &version.terms).chain(scheduled).map(|terms| &terms.committee).collect()
 }

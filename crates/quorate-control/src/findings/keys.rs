@@ -48,7 +48,7 @@ fn as_ordered(snapshot: &Snapshot, name: &KeyName, key: &Key) -> KeyHealth {
     };
     KeyHealth {
         name: name.to_string(),
-        versions: key.versions.values().filter(|version| version.exists).map(shares).collect(),
+        versions: snapshot.kept_versions(key).map(shares).collect(),
         is_hybrid: key.newest().terms.scheme().is_hybrid(),
         ..KeyHealth::default()
     }
@@ -176,11 +176,12 @@ pub(super) fn without_canaries(snapshot: &Snapshot, keys: &[KeyHealth]) -> Optio
 
 /// Finds the keys that one holder could use alone, although their orders have no waiver.
 pub(super) fn concentrated(snapshot: &Snapshot) -> Option<Diagnostic> {
-    let is_held = |Version { terms, exists, .. }: &Version| {
+    let is_held = |Version { terms, .. }: &Version| {
         let owners = Ownership::from_roster(&snapshot.roster, &terms.committee);
-        *exists && !terms.danger_concentrated && owners.concentrated().next().is_some()
+        !terms.danger_concentrated && owners.concentrated().next().is_some()
     };
-    let held = snapshot.keys.iter().flatten().filter(|(_, key)| key.versions.values().any(is_held));
+    let keys = snapshot.keys.iter().flatten();
+    let held = keys.filter(|(_, key)| snapshot.kept_versions(key).any(is_held));
     about_keys(&codes::KEY_CONCENTRATED, held.map(|(name, _)| name))
 }
 

@@ -23,7 +23,7 @@ pub(super) fn stranded(snapshot: &Snapshot) -> Option<Diagnostic> {
     let stranded = snapshot.keys.iter().flatten().filter(|(name, key)| {
         let rotation = key.rotation.iter().map(|rotation| &rotation.schedule);
         let rotation = rotation.filter(|rotate| rotate.times > 0 && snapshot.now < rotate.until);
-        let refreshed = key.versions.values().filter(|v| v.exists && v.refresh.is_some());
+        let refreshed = snapshot.kept_versions(key).filter(|v| v.refresh.is_some());
         let mut terms = rotation.map(|rotate| &rotate.create).chain(refreshed.map(|v| &v.terms));
         !snapshot.is_deleted(name) && terms.any(|terms| !snapshot.has_members(&terms.committee))
     });

@@ -139,7 +139,13 @@ impl Planner<'_> {
             (Some(false), true) => (Phase::Enable, Disabled::Versions(Vec::new())),
             (_, is_disabled) => {
                 let remark = if is_disabled { Remark::Disabled } else { Remark::DisabledVersions };
-                self.remarks.extend(state.disabled.any().then(|| remark(name.clone())));
+                // Nobody can enable a deleted version.
+                let deleted = state.version_deletions();
+                let can_enable = match &state.disabled {
+                    Disabled::All => true,
+                    Disabled::Versions(some) => some.iter().any(|v| !deleted.contains_key(v)),
+                };
+                self.remarks.extend(can_enable.then(|| remark(name.clone())));
                 return false;
             }
         };

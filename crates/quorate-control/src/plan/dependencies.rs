@@ -7,7 +7,7 @@
 use crate::decision::{Content, Decision, Step};
 use quorate_board::Notice;
 use quorate_types::{
-    Action, Grantee, GroupName, KeyName, SetAccess,
+    Action, Disabled, Grantee, GroupName, KeyName, SetAccess,
     authority::{Effect, proof::stated_effect},
     mandate::overlap,
 };
@@ -140,7 +140,7 @@ fn relies_on_restriction(later: &Decision, earlier: &Decision) -> bool {
             (_, Some(Notice::ApprovalRule(rule))) => gives || rule.replaces.is_empty(),
             _ => false,
         },
-        (Some(Action::SetKeyState(state)), _) => !state.disabled.any() && limits_key,
+        (Some(Action::SetKeyState(state)), _) => state.disabled != Disabled::All && limits_key,
         (Some(Action::RotateKey(_)), _) => gives && is_about_key,
         // The revoked client may be a member.
         (_, Some(Notice::Mandate(mandate))) if is_revocation => {

@@ -188,8 +188,7 @@ fn returning_nodes(
 fn drained_nodes(snapshot: &Snapshot) -> BTreeSet<NodeIndex> {
     let keys = snapshot.keys.iter().flatten().filter(|(name, _)| !snapshot.is_deleted(name));
     let (mut holders, mut has_moves) = (BTreeSet::new(), false);
-    for version in keys.flat_map(|(_, key)| key.versions.values()).filter(|version| version.exists)
-    {
+    for version in keys.flat_map(|(_, key)| snapshot.kept_versions(key)) {
         holders.extend(version.terms.committee.indices());
         has_moves |= version.moved.is_some();
     }

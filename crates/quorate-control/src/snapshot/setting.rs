@@ -1,6 +1,6 @@
 //! The values that each order replaces as a whole: a key's grants, a key's state, and a group.
 
-use super::Snapshot;
+use super::{Key, Snapshot, Version};
 use crate::decision::Stamp;
 use quorate_types::{
     Action, GroupName, KeyName, KeyVersion, Revised, SetAccess, SetGroup, SetKeyState,
@@ -116,6 +116,21 @@ impl Snapshot {
     #[must_use]
     pub fn is_deleted(&self, key: &KeyName) -> bool {
         self.state(key).is_some_and(|state| state.deletion.is_some())
+    }
+
+    /// Returns the versions of a key that exist and are not past their own date of deletion. Nodes
+    /// keep the records of a destroyed version, which no longer moves.
+    pub(crate) fn kept_versions<'k>(
+        &self,
+        key: &'k Key,
+    ) -> impl DoubleEndedIterator<Item = &'k Version> + use<'k> {
+        let state = self.state(&key.newest().terms.name);
+        let (dates, now) =
+            (state.map(SetKeyState::version_deletions).unwrap_or_default(), self.now);
+        let is_kept = move |number| dates.get(&number).is_none_or(|date| now < *date);
+        key.versions
+            .values()
+            .filter(move |version| version.exists && is_kept(version.terms.version))
     }
 
     /// Returns a group; `None` if it was not observed.

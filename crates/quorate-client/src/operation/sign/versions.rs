@@ -7,7 +7,7 @@ use quorate_types::{Demands, KeyVersion, RefusalReason, SetKeyState};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VersionStatus {
-    /// Whether the version is disabled, or its key awaits deletion or is deleted.
+    /// Whether the version is disabled or [void](Client::is_void), or its key awaits deletion or is deleted.
     pub is_retired: bool,
     /// Whether the cluster has answered. Otherwise the status is the last one that the client saw.
     pub is_fresh: bool,
@@ -51,7 +51,10 @@ impl Client {
     /// [`Error::Verification`] if a party sends an older state than the pinned one.
     pub async fn version_status(&self, key: &Key) -> Result<VersionStatus, Error> {
         let (state, is_fresh) = self.last_state(key).await?;
-        Ok(VersionStatus { is_retired: is_retired(&state, key), is_fresh })
+        // The state belongs to the name, which may be another key's after a recovery.
+        let is_fresh =
+            is_fresh && (self.0.require_believed(key).await.is_ok() || self.is_void(key));
+        Ok(VersionStatus { is_retired: is_retired(&state, key) || self.is_void(key), is_fresh })
     }
 
     /// Returns the last state of a key that the client saw, or else the initial one. It asks nobody.

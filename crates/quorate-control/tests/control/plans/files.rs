@@ -160,6 +160,16 @@ fn every_version_must_have_the_stated_threshold() {
     next.version = KeyVersion::new(2).unwrap();
     cluster.enact(&cluster.draft(Action::CreateKey(next)));
     assert!(drifts(&cluster, &file("[keys.k0]\nthreshold = 4")));
+
+    // A destroyed version keeps its committee, which no reshare changes.
+    let mut state = cluster.state(&key_name(0)).unwrap().clone();
+    let date = cluster.now.plus(1 << 30);
+    state.set_version_deletions(&[(KeyVersion::FIRST, date)].into(), cluster.now).unwrap();
+    cluster.enact(&cluster.draft(Action::SetKeyState(state)));
+    assert!(drifts(&cluster, &file("[keys.k0]\nthreshold = 4")));
+    cluster.now = date;
+    let remarks = planned(&cluster, "[keys.k0]\nthreshold = 4").remarks;
+    assert!(remarks.is_empty(), "{remarks:?}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use quorate_control::{
     plan::{Need, Phase, needs},
     snapshot::Snapshot,
 };
-use quorate_types::{Action, Grant, Millis};
+use quorate_types::{Action, Disabled, Grant, KeyVersion, Millis, SetKeyState};
 
 const WAIT: &str = "[rules]\ncooling_off = '2d'\n";
 
@@ -153,6 +153,8 @@ fn decision_needs_only_those_that_make_it_possible_or_safe() {
     ];
     let about_key = "ungrant grant disable demand relax";
     let limits = "revoke shrink ungrant grant disable demand relax";
+    let mut enable_others = SetKeyState::initial(key_name(0));
+    enable_others.disabled = Disabled::Versions(vec![KeyVersion::FIRST]);
     // Each row has a decision, those that must be in effect, and those that must be submitted.
     let rows = [
         (names.draft(register), "revoke", ""),
@@ -164,6 +166,7 @@ fn decision_needs_only_those_that_make_it_possible_or_safe() {
         (change(&bare, &grouped), "create", limits),
         (change(&bare, &disabled), "create", ""),
         (change(&disabled, &key("disabled = false")), "create", limits),
+        (cluster(&[&disabled]).draft(Action::SetKeyState(enable_others)), "create", limits),
         (change(&bare, &approved), "create", ""),
         (
             change(&approved, &bare),
