@@ -882,7 +882,7 @@ fn a_due_move_awaits_a_members_thaw() {
 #[test]
 #[ignore = "long"]
 fn a_due_move_outlasts_a_deletion() {
-    passes("overdue-deletion");
+    passes("overdue-move");
 }
 
 #[test]
@@ -912,7 +912,7 @@ fn a_key_awaits_the_end_of_the_owners_rule() {
 #[test]
 #[ignore = "long"]
 fn a_frozen_holder_orders_nothing() {
-    passes("frozen-holder");
+    passes("holder-under-freeze");
 }
 
 #[test]
@@ -967,6 +967,46 @@ fn a_restore_may_know_later_absences() {
 #[ignore = "long"]
 fn the_rule_refreshes_every_version() {
     passes("rule-versions");
+}
+
+#[test]
+#[ignore = "long"]
+fn the_rule_refreshes_a_recovered_key_without_a_member() {
+    passes("rule-after-recovery");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_versions_date_passes_beside_a_stalled_key() {
+    passes("stalled-date");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_void_version_is_retired() {
+    passes("void-version");
+}
+
+/// A file that two tests name has probably replaced another.
+#[test]
+fn each_file_has_one_test() {
+    for file in fs::read_dir(kept_steps()).unwrap() {
+        let file = file.unwrap().path();
+        let call = format!("passes({:?})", file.file_stem().unwrap().to_str().unwrap());
+        assert_eq!(include_str!("kept.rs").matches(&call).count(), 1, "{call}");
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn a_file_ignores_a_destroyed_versions_committee() {
+    passes("moved-past-destroyed");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_refresh_after_a_halt_leaves_out_an_offline_member() {
+    passes("halted-refresh");
 }
 
 #[test]

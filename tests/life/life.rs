@@ -152,6 +152,10 @@ impl Life {
             // The other coordinator gets the roster from the nodes.
             self.world.pass(6);
         }
+        if self.model.has_refresh_rule && !before.has_refresh_rule {
+            // Coordinators learn the rule, and then refresh what is overdue.
+            [6, 6].into_iter().for_each(|seconds| self.world.pass(seconds));
+        }
         self.follow_group_order();
         if self.model.rosters > before.rosters {
             self.give_newcomer_peers()?;

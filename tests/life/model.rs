@@ -180,6 +180,10 @@ pub(crate) struct Version {
     pub(crate) absences: usize,
     /// The number that a newer order than its backup allows, which a restore may know.
     pub(crate) later_absences: Option<usize>,
+    /// Its epoch has a recovery's order, which allows the most absences. The refresh rule applies it again.
+    pub(crate) has_recovery_order: bool,
+    /// A halt has held up a refresh, which may later leave out a member that is offline.
+    pub(crate) is_refresh_overdue: bool,
     former: Vec<Committee>,
     /// Other committees that a restore may give it: one that is newer than the backup, or that of the
     /// backup if its threshold is higher.

@@ -89,7 +89,8 @@ impl Life {
         let expiring = model.short_grants().into_iter().map(|(name, to)| Ungrant(name, to));
         // The status warns of a version until its date.
         let has_date = model.living().any(|(.., v)| v.deletion.is_some());
-        let date = [Step::Month, Step::Plan(EndRefreshRule)].into_iter().filter(|_| has_date);
+        let date = [Step::Month, Step::Plan(EndRefreshRule), Step::Wait];
+        let date = date.into_iter().filter(|_| has_date);
         starts
             .chain(waits)
             .chain(decisions.chain(of_keys).chain(expiring).map(Step::Inbox))

@@ -3,8 +3,8 @@
 use super::Life;
 use crate::{
     failure::{Result, ensure},
-    model::COOLING_OFF,
-    step::{Grantee, Party, User},
+    model::{COOLING_OFF, WAIT},
+    step::{Decision, Grantee, Party, User},
     world::{list, text, time::now},
 };
 use quorate_client::Claims;
@@ -99,7 +99,14 @@ impl Life {
         self.pass(hours)?;
         self.world.pass(31);
         let orders = self.read("order waiting")?;
-        for waiting in self.model.waiting.iter().filter(|waiting| !waiting.is_contested) {
+        // A change of the group stops waiting once the grant or key that made it a gain has ended.
+        let mut later = self.model.clone();
+        later.now += WAIT;
+        let is_freed =
+            |d| matches!(d, Decision::Join(_) | Decision::Leave(_)) && !later.must_wait(d);
+        for waiting in
+            self.model.waiting.iter().filter(|w| !w.is_contested && !is_freed(w.decision))
+        {
             let id = self.id_of(waiting.decision);
             let mut own = list(&orders["orders"]).filter(|o| text(&o["order"]).starts_with(&id));
             let waits = own.any(|order| order["stage"] == "waits");

@@ -255,11 +255,14 @@ impl Model {
                 self.add_version(name, committee);
             }
             Rotate(name) => {
-                let Version { committee, absences, .. } = *self.keys[&name].newest();
+                let Version { committee, absences, later_absences, .. } =
+                    *self.keys[&name].newest();
                 self.add_version(name, committee);
                 // Without an absent member the command states no number, and the key keeps its own.
                 if committee.nodes.and(self.away).count() == 0 && self.keeps_absences() {
                     self.allow_absences(name, absences.try_into().expect("a committee is small"));
+                    let newest = self.key_mut(name).versions.last_mut().expect("it was added");
+                    newest.later_absences = later_absences;
                 }
             }
             Refresh(name) => {

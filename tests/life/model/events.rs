@@ -71,6 +71,10 @@ impl Model {
             }
             Step::Stop(node) => {
                 self.away = self.away.with(node);
+                let versions = self.keys.values_mut().flat_map(|key| &mut key.versions);
+                for version in versions.filter(|version| version.is_refresh_overdue) {
+                    version.holders = version.holders.without(node);
+                }
                 self.disturb_deletions();
             }
             Step::Start(node) => {
@@ -200,10 +204,17 @@ impl Model {
     pub(crate) fn pass_month(&mut self) {
         self.pass(MONTH);
         self.end_short_grants();
+        let halted = self.halted();
         for key in self.keys.values_mut().filter(|key| self.has_refresh_rule || key.has_refreshes) {
-            for version in key.versions.iter_mut().filter(|version| version.absences > 0) {
+            let allows_absence = |version: &&mut Version| {
+                version.absences > 0
+                    || version.later_absences > Some(0)
+                    || version.has_recovery_order && version.committee.most_absences() > 0
+            };
+            for version in key.versions.iter_mut().filter(allows_absence) {
                 version.holders = version.holders.minus(self.away).minus(key.frozen_at);
                 version.absentee = None;
+                version.is_refresh_overdue = version.committee.nodes.and(halted).count() > 0;
             }
         }
     }

@@ -318,6 +318,9 @@ impl Model {
             }
         }
         self.follow(|version| Some(version.terms()));
+        for key in self.keys.values_mut().filter(|key| !key.scheme.is_rsa()) {
+            key.versions.iter_mut().for_each(|version| version.has_recovery_order = true);
+        }
         self.release_leavers();
     }
 

@@ -25,6 +25,8 @@ impl Model {
             ordered: None,
             absences: committee.nodes.minus(holders).count(),
             later_absences: None,
+            has_recovery_order: false,
+            is_refresh_overdue: false,
             in_former_homes: Nodes::default(),
             was_overdue: false,
             former: Vec::new(),
@@ -74,6 +76,7 @@ impl Model {
                 version.absences = absences.min(committee.most_absences());
                 (version.replaced, version.in_former_homes) = Default::default();
                 (version.absentee, version.ordered) = (None, None);
+                (version.has_recovery_order, version.is_refresh_overdue) = (false, false);
             }
         }
     }

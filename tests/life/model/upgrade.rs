@@ -30,9 +30,27 @@ impl Model {
     /// Returns whether a step can come before the last upgrade. Recoveries and renewals need one
     /// release for all signers, and the reports of the last release have known faults.
     pub(super) fn fits_upgrade(&self, step: Step) -> bool {
-        use {Decision::StartBackups, Step::*};
+        use Decision::{Drain, GiveMandate, RemoveNode, Repair, ReplaceNode, StartBackups};
+        use Step::*;
         let has_destroyed = self.living().count() < self.births().len();
+        let coordinators = [Host::Coordinator, Host::SecondCoordinator];
+        let lists_destroyed_key = coordinators.iter().any(|host| self.outdated.contains(host))
+            && self.rosters > 0
+            && self.keys.values().any(|key| self.is_past(key.deletion));
         match step {
+            // Once a node has joined, its coordinator lists a destroyed key as one that has to move.
+            Inbox(decision) | File(decision) | Unsubmitted(decision) | Withdrawn(decision)
+                if lists_destroyed_key
+                    && matches!(decision, Repair | Drain(..) | ReplaceNode(_) | RemoveNode(_)) =>
+            {
+                false
+            }
+            // Its nodes list a mandate that is given again as waiting, although it acts immediately.
+            Inbox(again @ GiveMandate(_)) | File(again @ GiveMandate(_))
+                if !self.cooling.is_empty() && !self.must_wait(again) =>
+            {
+                false
+            }
             // Its coordinator reports a destroyed version as missing from a backup that began later.
             Inbox(StartBackups) | File(StartBackups) | Plan(StartBackups) if has_destroyed => false,
             // Its plans fail once a schedule was removed, and each removes one for a single version.
