@@ -1010,6 +1010,12 @@ fn a_refresh_after_a_halt_leaves_out_an_offline_member() {
 }
 
 #[test]
+#[ignore = "long"]
+fn an_overdue_key_still_needs_its_witnesses() {
+    passes("overdue-witnesses");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

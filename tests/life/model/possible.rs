@@ -6,8 +6,8 @@ use super::{Key, Model, Refusal, Subject, Version};
 use crate::step::{
     Committee, Course,
     Decision::{self, *},
-    Extra, Grantee, Name, Node, Nodes, Party, Phase, Scheme, Setting, Source, Step, Target, User,
-    Victim,
+    Extra, Grantee, Host, Name, Node, Nodes, Party, Phase, Scheme, Setting, Source, Step, Target,
+    Trouble, User, Victim,
 };
 
 /// Bounds the cost of the checks after each step.
@@ -20,6 +20,14 @@ impl Model {
         match step {
             _ if self.recovery.as_ref().is_some_and(|r| !self.fits_recovery(r, step)) => false,
             _ if !self.outdated.is_empty() && !self.fits_upgrade(step) => false,
+            Step::Upgrade(Host::Node(_))
+            | Step::RestartNodes
+            | Step::Kill(Victim::Node(_))
+            | Step::Disturbed(_, Trouble::Kill(Victim::Node(_)))
+                if self.lacks_witnesses() =>
+            {
+                false
+            }
             Step::Upgrade(host) => self.can_upgrade(host),
             Step::Late(decision) => self.takes_late(decision).is_some(),
             Step::Overdue => self.can_become_overdue(),

@@ -154,6 +154,15 @@ impl Model {
         !self.unborn.is_empty() && self.away.count() >= if self.is_earlier_release { 1 } else { 2 }
     }
 
+    /// Returns whether a restarted node may stay in quarantine, because too few nodes run for a version
+    /// whose deletion is overdue.
+    pub(super) fn lacks_witnesses(&self) -> bool {
+        let overdue = self.keys.values().filter(|key| !key.is_deletion_agreed);
+        overdue
+            .flat_map(|key| &key.versions)
+            .any(|v| self.running().count() < v.committee.threshold)
+    }
+
     /// Returns whether an offline member could hold the cancellation of a deletion that is overdue. A
     /// renewal then has to wait for it, and the signers of another roster have to accept the key's loss.
     pub(crate) fn may_doubt_deletion(&self) -> bool {
