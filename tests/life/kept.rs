@@ -1016,6 +1016,12 @@ fn an_overdue_key_still_needs_its_witnesses() {
 }
 
 #[test]
+#[ignore = "long"]
+fn an_adopted_key_still_lacks_its_lost_version() {
+    passes("adopted-in-part");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

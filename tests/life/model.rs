@@ -150,6 +150,8 @@ pub(crate) struct Key {
     pub(crate) is_deletion_agreed: bool,
     /// Operators have signed the cancellation of its deletion, and not submitted it.
     is_cancellation_signed: bool,
+    /// A recovery has saved it without one of its versions.
+    has_lost_version: bool,
     pub(crate) has_alias: bool,
     is_exportable: bool,
     /// The end of an open export, until which no share moves.

@@ -288,7 +288,8 @@ impl Life {
 
 /// Returns the options with which signers accept the risks that the model expects, and no others.
 fn consent(recovery: &Recovery) -> String {
-    let keys = if recovery.losses.is_empty() { "" } else { " --accept-lost-keys" };
+    let loses = !recovery.losses.is_empty() || recovery.adopts_in_part;
+    let keys = if loses { " --accept-lost-keys" } else { "" };
     let seal = if recovery.may_lack_seal { " --accept-lost-seal" } else { "" };
     format!("{keys}{seal}")
 }

@@ -356,6 +356,7 @@ impl Key {
             is_disabled: false,
             deletion: None,
             is_deletion_agreed: false,
+            has_lost_version: false,
             is_cancellation_signed: false,
             has_alias: false,
             is_exportable: scheme == Scheme::Decrypt && name != Name::Shop,

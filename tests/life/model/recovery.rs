@@ -18,6 +18,8 @@ pub(crate) struct Recovery {
     pub(crate) adopted: BTreeSet<Name>,
     /// The keys of which a version does not come back.
     pub(crate) losses: BTreeSet<Name>,
+    /// An adopted key lacks a version since an earlier recovery, and the plan may list that as lost again.
+    pub(crate) adopts_in_part: bool,
     /// The keys that were only ordered, and whose names no earlier recovery has reserved.
     pub(crate) unborn: BTreeSet<Name>,
     /// The births of the versions that were destroyed since the backup. A later seal voids them.
@@ -170,7 +172,7 @@ impl Model {
 
     fn plan_recovery(&mut self, source: Source) {
         let before = self.clone();
-        let (mut adopted, mut late_disks) = Default::default();
+        let (mut adopted, mut late_disks) = (BTreeSet::new(), Nodes::default());
         let (disks, witnesses) = match source {
             Source::Disks(disks) => {
                 self.keys.retain(|name, _| before.is_saved(*name, disks) == Some(true));
@@ -196,6 +198,9 @@ impl Model {
             source,
             disks,
             late_disks,
+            adopts_in_part: before
+                .late_keys()
+                .any(|(name, key)| adopted.contains(name) && key.has_lost_version),
             adopted,
             losses: losses.collect(),
             unborn: &self.unborn - &self.lost,
@@ -204,6 +209,10 @@ impl Model {
             lacks_proof: Some(witnesses.count()) < highest,
             lacks_nodes: witnesses != self.nodes,
         };
+        for (name, key) in &mut self.keys {
+            key.has_lost_version |= recovery.losses.contains(name)
+                || before.keys.get(name).is_some_and(|newer| newer.has_lost_version);
+        }
         if !self.is_earlier_release {
             self.lost.extend(&recovery.losses | &self.unborn);
         }
@@ -329,7 +338,7 @@ impl Model {
         self.keys.retain(|name, key| !is_void(*name, key.newest()));
         for (name, key) in &mut self.keys {
             if is_void(*name, &key.versions[0]) {
-                key.versions[0].deletion = Some(self.now);
+                (key.versions[0].deletion, key.has_lost_version) = (Some(self.now), true);
             }
         }
         self.end_orphaned_rules();
