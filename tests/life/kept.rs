@@ -1022,6 +1022,12 @@ fn an_adopted_key_still_lacks_its_lost_version() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_repeated_apply_reports_another_waiting_order() {
+    passes("strict-waiting");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

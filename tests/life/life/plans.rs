@@ -60,11 +60,7 @@ impl Life {
         if self.model.unborn.is_empty() {
             match id {
                 Some(_) => proposed.stays_open(self.done_by_all()),
-                // Strict mode reports what an earlier command has left waiting.
-                None if proposed.is_strict && !self.model.waiting.is_empty() => {
-                    proposed.exits(&[self.done_by_all(), &[WAITS]].concat())
-                }
-                None => proposed.exits(self.done_by_all()),
+                None => self.check_finished(proposed),
             }?;
             let is_needed = plan.decisions.iter().any(|decision| self.is_certain(*decision));
             ensure!(id.is_some() || !is_needed, Drift, "nothing is proposed for {plan:?}");
@@ -111,11 +107,17 @@ impl Life {
             if !plan.blocked.is_empty() && self.model.is_possible(Step::Apply(Course::Smooth)) {
                 return self.apply(Course::Smooth);
             }
-            self.apply_again().exits(self.done_by_all())?;
+            self.check_finished(self.apply_again())?;
         }
         self.learn_owners_end()?;
         self.eventually(|life| life.check_applied(&plan))?;
         self.end_guards(&plan)
+    }
+
+    /// `apply` has nothing left to do. In strict mode it reports what an earlier command has left waiting.
+    fn check_finished(&self, ran: Ran) -> Result<Ran> {
+        let waits = (ran.is_strict && !self.model.waiting.is_empty()).then_some(WAITS);
+        ran.exits(&[self.done_by_all(), waits.as_slice()].concat())
     }
 
     /// A client that waits to join a group gets its own copy of a changed key's approval rule. As the
