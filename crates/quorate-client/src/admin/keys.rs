@@ -270,6 +270,14 @@ impl Admin<'_> {
                     false => AdminError::KeyExists(name),
                 })
             }
+            // Nodes that joined after a destruction have its order, and no record of the key.
+            Err(Error::UnknownKey { .. })
+                if self.operator.key_state(&name).await.is_ok_and(|known| {
+                    known.state.deletion.is_some_and(|date| date <= self.now())
+                }) =>
+            {
+                Err(AdminError::KeyDestroyed(name))
+            }
             Err(Error::UnknownKey { .. }) if last.create_key().is_some() => {
                 self.notice(Notice::ReplacesUnfinished(name, last.order().issued_at));
                 Ok(())

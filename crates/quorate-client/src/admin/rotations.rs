@@ -63,6 +63,16 @@ impl Admin<'_> {
         name: &KeyName,
         wanted: &RotationSchedule,
     ) -> Result<Order, AdminError> {
+        self.schedule_under(name, wanted, None).await
+    }
+
+    /// With `requires_hybrid`, the schedule follows that rule instead of today's.
+    pub(crate) async fn schedule_under(
+        &self,
+        name: &KeyName,
+        wanted: &RotationSchedule,
+        requires_hybrid: Option<bool>,
+    ) -> Result<Order, AdminError> {
         let heads = self.operator.key_heads(name).await?;
         let mut chain = Chain::from_heads(name, &heads)?;
         let newest = self.operator.key_in_force(name).await?;
@@ -70,7 +80,13 @@ impl Admin<'_> {
         if chain.newest >= version {
             return Err(AdminError::UnfinishedVersion(name.clone(), chain.newest));
         }
-        let new = self.settled(&wanted.version, &newest).await?;
+        let new = match requires_hybrid {
+            Some(true) if newest.public().purpose.can_be_hybrid() => {
+                NewVersion { hybrid: Some(true), ..wanted.version.clone() }
+            }
+            Some(_) => wanted.version.clone(),
+            None => self.settled(&wanted.version, &newest).await?,
+        };
         let new = &self.with_absences(new, &newest, &mut chain).await?;
         let grants = self.grants_of_version(&newest, new).await?;
         let cluster = self.operator.cluster();

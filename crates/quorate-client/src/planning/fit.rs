@@ -7,6 +7,7 @@ use crate::{
     backup::{BackupError, Backups, NewGeneration, Proposal},
     ordering::OrderingError,
 };
+use quorate_board::Notice;
 use quorate_control::{
     decision::{Content, Decision},
     desired::Remark,
@@ -87,7 +88,20 @@ impl Comparison<'_> {
         let running =
             self.snapshot().key(name).and_then(|key| self.snapshot().running_rotation(key));
         schedule.refresh_every = running.and_then(|old| Some(old.refresh?.every));
-        Box::pin(admin.schedule_rotation(name, &schedule)).await
+        // The plan's own rule is in force before its schedules.
+        let stated = self.plan.items.iter().find_map(|item| match &item.decision.value {
+            Content::Notice(Notice::HybridRule(rule)) => Some(rule.is_required),
+            _ => None,
+        });
+        let requires_hybrid = stated.or(self.snapshot().rules.as_ref().ok().map(|r| r.is_hybrid));
+        if requires_hybrid == Some(true) && terms.rights.exportable && terms.purpose.can_be_hybrid()
+        {
+            return Err(AdminError::Invalid(format!(
+                "operators require hybrid keys, and {name} is exportable, so it cannot become one; \
+                 `hybrid = false` under [rules] ends that rule"
+            )));
+        }
+        Box::pin(admin.schedule_under(name, &schedule, requires_hybrid)).await
     }
 
     async fn backup_order(&self, planned: &BackupOrder) -> Result<Proposal, BackupError> {

@@ -13,9 +13,9 @@ use super::{
     outlook::{dealer_name, needed_generations},
     unexpired::Unexpired,
 };
-use crate::{admin::BatchProgress, operator::Operator, timing::now};
+use crate::{admin::BatchProgress, operator::Operator};
 use quorate_recovery::{Ending, Generation, Parcel, Pool, Recovery, Unusable, VersionId};
-use quorate_types::{Cluster, Millis, NodeIndex, text::one_line};
+use quorate_types::{Cluster, NodeIndex, text::one_line};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -152,7 +152,8 @@ impl Dealings {
         result.add_versions(recovery, &holdings, report.endings);
         // Operators may have deleted a version since the first run, and nothing then awaits it.
         while let Some(failed) = result.failed.first_entry()
-            && Box::pin(is_destroyed(operator, failed.key())).await
+            && let (key, version) = failed.key()
+            && !Box::pin(operator.client().destroyers(key, *version)).await.is_empty()
         {
             failed.remove();
         }
@@ -165,19 +166,6 @@ impl Dealings {
         }
         Ok(result)
     }
-}
-
-/// Returns whether a node has signed a version's destruction, and the operators' date for it has passed.
-/// Before that date, one node's word must not end a recovery that could still save the version.
-async fn is_destroyed(operator: &Operator, (key, version): &VersionId) -> bool {
-    let (client, name) = (operator.client(), key.as_str());
-    let Ok(reported) = client.key_state(name).await else { return false };
-    let is_due = |date: Option<Millis>| date.is_some_and(|date| date <= now());
-    if is_due(reported.state.deletion) && reported.is_destroyed() {
-        return true;
-    }
-    is_due(reported.state.version_deletions().get(version).copied())
-        && client.destroyed_versions(name).await.is_ok_and(|gone| gone.contains(version))
 }
 
 impl Dealt {

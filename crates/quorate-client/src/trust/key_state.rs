@@ -20,7 +20,7 @@ use crate::{
 };
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{
-    Destroyed, DestroyedReceipt, Format, Hash, KeyName, KeyVersion, NodeIndex, OrderError,
+    Destroyed, DestroyedReceipt, Format, Hash, KeyName, KeyVersion, Millis, NodeIndex, OrderError,
     SetKeyState, SignedOrder, VerifiedOrder, version_deletion::VersionReceipt,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,6 +126,19 @@ impl Client {
     /// As [`Client::key_state`].
     pub async fn destroyed_versions(&self, name: &str) -> Result<BTreeSet<KeyVersion>, Error> {
         self.0.destroyed_versions(&key_name(name)?).await
+    }
+
+    /// Returns the nodes that have signed a version's destruction, once the operators' date for it has
+    /// passed. Before that date, one node's word must not write off a version that could be saved.
+    pub(crate) async fn destroyers(&self, name: &KeyName, version: KeyVersion) -> Vec<NodeIndex> {
+        let Ok(mut states) = self.0.fetch_states(name).await else { return Vec::new() };
+        let receipts = std::mem::take(&mut states.receipts);
+        let KeyState { state, nodes, .. } = states.into_state(name);
+        let is_due = |date: Option<Millis>| date.is_some_and(|date| date <= (self.0.clock)());
+        let of_key = nodes.iter().filter(|n| n.destroyed.is_some() && is_due(state.deletion));
+        let is_listed = is_due(state.version_deletions().get(&version).copied());
+        let of_version = receipts.iter().filter(|r| is_listed && r.of(version).is_some());
+        of_key.map(|n| n.node).chain(of_version.map(|r| r.node)).collect()
     }
 }
 

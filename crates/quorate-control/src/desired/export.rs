@@ -8,7 +8,10 @@ use super::{
     names::Shape,
     writer::{Toml, list, name_of, quoted, sorted, span},
 };
-use crate::snapshot::{Key, Known, Rules, Snapshot};
+use crate::{
+    findings::rules::rule_against,
+    snapshot::{Key, Known, Rules, Snapshot},
+};
 use quorate_board::approvals::{self, Approver};
 use quorate_crypto::PublicKey;
 use quorate_recovery::{BackupOrder, Coverage};
@@ -61,7 +64,15 @@ pub fn export(today: &Snapshot) -> Known<String> {
     groups.for_each(|group| exporter.group(&mut file, group));
     snapshot.operators_keys().for_each(|(name, key)| exporter.key(&mut file, name, key));
     let mandates = snapshot.mandates.iter().flatten().map(|(_, held)| &held.mandate);
-    let mandates = mandates.filter(|mandate| !snapshot.is_void(&mandate.holder));
+    // A mandate that has lost a node needs another committee. If a rule forbids that, its entry would
+    // stop the whole file.
+    let is_dead = |mandate: &Mandate| {
+        let mut nodes = mandate.seats.iter().flat_map(|seat| seat.committee.indices());
+        nodes.any(|index| snapshot.roster.node(index).is_none())
+            && [today, snapshot].into_iter().any(|state| rule_against(state, mandate).is_some())
+    };
+    let mandates =
+        mandates.filter(|mandate| !snapshot.is_void(&mandate.holder) && !is_dead(mandate));
     mandates.for_each(|mandate| exporter.mandate(&mut file, mandate));
     snapshot.backup.iter().flatten().for_each(|newest| backup(&mut file, &newest.order));
     Ok(file.0)

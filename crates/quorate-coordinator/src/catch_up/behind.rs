@@ -126,8 +126,17 @@ impl CatchUp {
         known: &BTreeMap<Version, Epoch>,
         deadline: Deadline,
     ) -> Option<u32> {
+        // One node's word neither ends a key nor keeps it alive.
+        let older = key.older.iter().flat_map(|v| [&v.serving, &v.unsettled]);
+        let holders = BTreeSet::from_iter(older.chain([&key.serving, &key.unsettled]).flatten());
+        let is_destroyed = holders.len() < 2 && (key.lifecycle == "destroyed" || key.deletion != 0);
         let mut delivered = 0;
         for Epoch { id, newest, is_member, .. } in epochs(key, node) {
+            let has_nothing = |held: &Epoch| held.newest == 0 && !held.is_unsettled;
+            // A member's successor has no tombstone, so with these records it would count the key.
+            if is_destroyed && known.get(&id).is_none_or(has_nothing) {
+                continue;
+            }
             if is_member
                 && !known.get(&id).is_some_and(|held| held.is_served)
                 && let (Ok(name), Some(version)) = (KeyName::new(&*id.0), KeyVersion::new(id.1))
@@ -135,7 +144,7 @@ impl CatchUp {
                 self.nodes.gaps.note((name, version));
             }
             // An outsider has nothing to erase. Otherwise every node would collect every key's records.
-            let is_outsider = |held: &Epoch| !is_member && held.newest == 0 && !held.is_unsettled;
+            let is_outsider = |held: &Epoch| !is_member && has_nothing(held);
             if known.get(&id).is_some_and(|held| held.newest >= newest || is_outsider(held)) {
                 continue;
             }

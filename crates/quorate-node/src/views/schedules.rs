@@ -204,6 +204,13 @@ fn stated(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Vec<Stated>> {
         return Ok(Vec::new());
     }
     let created = records::newest_version(store, name)?.map_or(0, KeyVersion::get);
+    // A node that joined after a destruction has the orders, and may never get a tombstone.
+    let state = states::held(store, name)?.map(|held| held.state);
+    let is_due = |date: Option<Millis>| date.is_some_and(|date| date <= now);
+    if created == 0 && is_due(state.as_ref().and_then(|state| state.deletion)) {
+        return Ok(Vec::new());
+    }
+    let dates = state.map(|state| state.version_deletions()).unwrap_or_default();
     // A node outside the committee knows the orders, and may know no version.
     let ordered = orders.keys().next_back().map_or(0, |version| version.get());
     let mut entries = Vec::new();
@@ -212,6 +219,9 @@ fn stated(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Vec<Stated>> {
             continue;
         }
         let epoch = records::epochs(store, name, version)?.in_force.map(|epoch| epoch.number);
+        if epoch.is_none() && is_due(dates.get(&version).copied()) {
+            continue;
+        }
         let deciding = match orders.remove(&version) {
             Some(stored) if matches!(stored.1.action, Action::Reshare(_)) => Some(stored),
             // The schedule that has created the version may refresh it too. A reshare that made the

@@ -452,6 +452,7 @@ impl Operator {
                 if is_plain
                     && newest == Some(epoch)
                     && is_short(committee, cluster.roster(), silent)
+                    && !Box::pin(self.is_destroyed(epoch)).await
                 {
                     short_keys.insert(key.clone());
                 }
@@ -463,6 +464,19 @@ impl Operator {
             }
         }
         Ok(short_keys)
+    }
+
+    /// Returns whether the records of this epoch are only what a destruction has left. Its committee
+    /// follows no new identity, so it must not hold up a seal.
+    async fn is_destroyed(&self, epoch: &VerifiedEpoch) -> bool {
+        let (public, cluster) = (epoch.public(), self.cluster());
+        let is_member = |node: NodeIndex| {
+            public.committee.member(node).is_some_and(|m| cluster.names(node, &m.identity))
+        };
+        // Other nodes sign without the members' consent, while silent members may hold a cancellation.
+        let is_dissolved = is_short(&public.committee, cluster.roster(), &[]);
+        let destroyers = self.client().destroyers(&public.key, public.version).await;
+        destroyers.into_iter().any(|node| is_dissolved || is_member(node))
     }
 
     /// Fetches the distinct valid records that nodes have of a key version, held ones too.

@@ -38,7 +38,8 @@ codes! {
         DELETION_SCHEDULED "deletion_scheduled" Warning Lasting
             "{@keys}: destroyed at the nodes from {time} on"
             => Manual("`quorate key cancel-deletion {key}`, if that is not meant"),
-            DELETION_OVERDUE = Manual("overdue: `quorate key show {key}` says why");
+            DELETION_OVERDUE = Manual("overdue: `quorate key show {key}` says why; if no node has the key any more, \
+                `quorate key schedule-deletion {key}` ends this");
         VERSION_DELETION_SCHEDULED "version_deletion_scheduled" Warning Lasting
             "{@keys}: older versions are destroyed from {time} on"
             => Manual("`quorate key show {key}` names them; `quorate key cancel-deletion {key} \
