@@ -1028,6 +1028,114 @@ fn a_repeated_apply_reports_another_waiting_order() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_key_is_chosen_by_a_living_version() {
+    passes("choose-living");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_repair_waits_for_an_overdue_keys_member() {
+    passes("overdue-repair");
+}
+
+#[test]
+#[ignore = "long"]
+fn an_overdue_key_counts_in_proofs() {
+    passes("overdue-proof");
+}
+
+#[test]
+#[ignore = "long"]
+fn an_overdue_key_is_deleted_after_two_replacements() {
+    passes("overdue-replaced");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_plan_names_the_rule_against_a_schedule() {
+    passes("hybrid-schedule");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_plan_ends_the_hybrid_rule_before_its_schedules() {
+    passes("classical-schedule");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_destroyed_key_blocks_no_seal() {
+    passes("sealed-destroyed");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_move_meets_a_schedule_from_before_a_recovery() {
+    passes("former-overdue");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_destroyed_key_counts_in_no_proof() {
+    passes("dead-committee");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_destruction_outlasts_all_its_nodes() {
+    passes("no-tombstone");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_second_recovery_keeps_a_versions_date() {
+    passes("first-date");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_cancellation_revives_no_key_without_a_copy() {
+    passes("uncopied");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_plan_ends_a_schedule_from_before_a_recovery() {
+    passes("former-ended");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_paused_schedule_outlasts_a_plan() {
+    passes("paused-schedule");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_mandate_follows_a_finished_raise() {
+    passes("mandate-behind");
+}
+
+#[test]
+#[ignore = "long"]
+fn an_export_omits_a_mandate_that_cannot_return() {
+    passes("dead-mandate");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_destroyed_version_keeps_its_former_members() {
+    passes("unrepaired");
+}
+
+#[test]
+#[ignore = "long"]
+fn an_overdue_key_loses_half_of_its_members() {
+    passes("overdue-halved");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

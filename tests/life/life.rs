@@ -148,6 +148,12 @@ impl Life {
             self.calm_at = now();
         }
         self.act(step)?;
+        if before.away.count() > 0
+            && self.model.away.count() == 0
+            && self.model.overdue().count() > 0
+        {
+            self.await_destruction();
+        }
         if self.model.has_second_coordinator && self.model.rosters > before.rosters {
             // The other coordinator gets the roster from the nodes.
             self.world.pass(6);
@@ -162,6 +168,10 @@ impl Life {
         }
         self.learn_owners_end()?;
         self.follow_scheduled_moves()?;
+        self.model
+            .overdue_schedules()
+            .into_iter()
+            .try_for_each(|name| self.follow_schedule(name))?;
         if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {
             self.call_off_replacement(node)?;
         }
@@ -296,6 +306,11 @@ impl Life {
         }
         self.waiting.retain(|(decision, _)| self.model.awaits(*decision));
         Ok(())
+    }
+
+    /// Lets the nodes ask each other about a deletion that is due, and carry it out.
+    fn await_destruction(&self) {
+        [11, 31, 6, 6].into_iter().for_each(|seconds| self.world.pass(seconds));
     }
 
     fn month(&mut self) -> Result {

@@ -148,6 +148,8 @@ pub(crate) struct Key {
     pub(crate) deletion: Option<Hours>,
     /// From the order of its deletion to the date, all members are online, and the roster is the same.
     pub(crate) is_deletion_agreed: bool,
+    /// The nodes that still have the identity under which they got the order of its deletion.
+    pub(crate) deleters: Nodes,
     /// Operators have signed the cancellation of its deletion, and not submitted it.
     is_cancellation_signed: bool,
     /// A recovery has saved it without one of its versions.
@@ -157,8 +159,10 @@ pub(crate) struct Key {
     /// The end of an open export, until which no share moves.
     pub(crate) export: Option<Hours>,
     pub(crate) rotation: Option<Rotation>,
-    /// It had a schedule before a recovery, which a renewal may take along.
+    /// It has a paused schedule, as after a recovery, which a renewal or a move may take along.
     pub(crate) has_former_schedule: bool,
+    /// The time by which that schedule is due, unless it is yearly or has ended.
+    former_due: Option<Hours>,
     pub(crate) has_refreshes: bool,
     /// The node whose administrator has frozen it, if any.
     pub(crate) frozen_at: Nodes,
@@ -203,8 +207,10 @@ pub(crate) struct Version {
     pub(crate) replaced: Nodes,
     /// Those of them that were renewed, and keep their share beside the former identity.
     in_former_homes: Nodes,
-    /// A recovery has brought it back after the date of its deletion.
-    pub(crate) was_overdue: bool,
+    /// The replaced members whose successors may have got nothing, since it was due to be destroyed.
+    unrepaired: Nodes,
+    /// The date that its deletion had before a recovery. Later plans go by that.
+    pub(crate) first_due: Option<Hours>,
     pub(crate) deletion: Option<Hours>,
 }
 
@@ -390,7 +396,8 @@ impl Model {
     pub(crate) fn may_be_served_elsewhere(&self, name: Name, version: &Version) -> bool {
         // A client that may not read the key still knows an earlier committee.
         version.former.iter().chain([&version.committee]).any(|committee| {
-            committee.nodes.minus(self.serving(name, version)).count() >= committee.threshold
+            let serving = self.serving(name, version).minus(version.unrepaired);
+            committee.nodes.minus(serving).count() >= committee.threshold
         })
     }
 

@@ -195,10 +195,21 @@ impl Life {
             }
             ["cluster", "seal", ..] => self.command(Seal)?,
             ["mandate", "give", ..] => {
-                let of_key = self.model.keys.get(&Name::Shop).map(|key| key.newest().committee);
-                self.command(GiveMandate(
-                    of_key.unwrap_or(Committee { threshold: 3, nodes: self.model.nodes }),
-                ))?
+                // Earlier advice may have moved the key, which the model does not follow.
+                let fields = &finding["fields"];
+                let named = fields["threshold"]
+                    .as_u64()
+                    .filter(|_| finding["code"] == "mandate_left_behind")
+                    .map(|threshold| Committee {
+                        threshold: threshold as usize,
+                        nodes: list(&fields["nodes"])
+                            .filter_map(|n| text(n).parse::<u8>().ok())
+                            .collect(),
+                    });
+                let versions = self.model.living().filter(|(name, ..)| *name == Name::Shop);
+                let of_key = versions.last().map(|(.., version)| version.committee);
+                let all = Committee { threshold: 3, nodes: self.model.nodes };
+                self.command(GiveMandate(named.or(of_key).unwrap_or(all)))?
             }
             ["mandate", "renew", ..] => {
                 return self.homes(None).iter().try_for_each(|home| {
@@ -251,7 +262,8 @@ impl Life {
         Ok(())
     }
 
-    /// A deletion is overdue if its signers have left, and `key show` then says to order it again.
+    /// A deletion is overdue if its signers have left. `key show` then says to order it again, or
+    /// finds the key at no node.
     fn finish_deletions(&self, finding: &Value) -> Result {
         for (name, key) in self
             .model
@@ -261,11 +273,12 @@ impl Life {
         {
             let shown =
                 self.world.run(&format!("quorate --home {} key show {name}", self.operator()));
-            if (shown.stdout + &shown.stderr).contains(" again") {
+            if shown.code != 0 || (shown.stdout + &shown.stderr).contains(" again") {
                 let again =
                     if key.deletion.is_some() { Delete(*name) } else { DeleteVersion(*name) };
                 self.order(&self.command(again)?)?.ok()?;
                 self.world.pass(8 * 24 * 3600);
+                self.await_destruction();
             }
         }
         Ok(())

@@ -100,7 +100,13 @@ impl Life {
                 .any(|committee| committee.threshold + 1 == committee.nodes.count()),
             _ => decision.is_about_halt(),
         };
+        // Proofs also count the committee of a version whose deletion is overdue.
+        let lacks_two = self.model.overdue().any(|(_, v)| {
+            v.replaced.count() > 0
+                && v.committee.nodes.minus(v.replaced).and(self.model.away).count() > 0
+        });
         let can_spare = !needs_all
+            && !lacks_two
             && self.model.most_missing() == 1
             && !self.model.lacks_own_nodes()
             && !self.model.is_earlier_release;

@@ -86,7 +86,8 @@ impl Life {
             && self.model.is_possible(Step::Wait);
         let mut is_proven = true;
         match course {
-            Course::Crash(node) => self.approve_during_crash(&plan, node)?,
+            Course::Crash(node) if id.is_some() => self.approve_during_crash(&plan, node)?,
+            Course::Crash(_) => self.see_through(&plan)?,
             _ if awaits_joiner => {
                 self.apply_as(1).exits(&[self.done_by_all(), &[WAITS]].concat())?;
                 self.act(Step::Wait)?;
@@ -367,13 +368,13 @@ impl Life {
             "an exported file has the plan {plan}"
         );
         if list(&plan["changes"]).next().is_none() && self.model.waiting.is_empty() {
-            self.check_edits(&fs::read_to_string(self.world.path(&path))?)?;
+            self.check_edits(&fs::read_to_string(self.world.path(&path))?, &plan)?;
         }
         Ok(())
     }
 
     /// The model's settings are on or off. Another value of one must be a change too.
-    fn check_edits(&self, exported: &str) -> Result {
+    fn check_edits(&self, exported: &str, unedited: &Value) -> Result {
         let enabled = self.model.keys.iter().filter(|(_, key)| !key.is_disabled);
         let headings = enabled.map(|(name, _)| format!("[keys.{name}]\n"));
         let disablings = headings.map(|old| (old.clone(), old + "disabled = true\n"));
@@ -384,8 +385,10 @@ impl Life {
             let ran =
                 self.world.quorate(&self.operator(), "plan edited.toml").exits(&[0, USAGE])?;
             let (plan, is_refused) = (ran.json(), ran.code == USAGE && ran.stderr.contains("rule"));
-            let is_seen =
-                is_refused || list(&plan["changes"]).chain(list(&plan["by_hand"])).next().is_some();
+            let is_new = |remark: &Value| list(&unedited["by_hand"]).all(|old| old != remark);
+            let is_seen = is_refused
+                || list(&plan["changes"]).next().is_some()
+                || list(&plan["by_hand"]).any(is_new);
             ensure!(is_seen, Untrue, "`{new}` in place of `{old}` is no change: {plan}");
         }
         Ok(())

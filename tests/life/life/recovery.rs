@@ -145,7 +145,7 @@ impl Life {
                         hash.to_string().starts_with(text(&key["id"]))
                     });
                     known.map_or(key["current"] == (choice == Choice::Newer), |(birth, _)| {
-                        self.model.births().contains(birth)
+                        self.model.living().any(|(.., version)| version.birth == *birth)
                     })
                 };
                 let chosen = list(&guide["clashes"]).filter(is_wanted);
@@ -164,13 +164,16 @@ impl Life {
             self.model
                 .void(|name, v| recovery.destroyed.contains(&v.birth) && !is_saved(name, v.number));
         }
-        self.model.void(|name, v| v.was_overdue && !is_saved(name, v.number));
-        // A version that comes back awaits its deletion for another week.
         let now = self.model.now;
+        self.model.void(|name, v| {
+            let is_overdue = v.deletion > Some(now) && v.first_due.is_some_and(|date| date <= now);
+            (is_overdue || recovery.uncopied.contains(&v.birth)) && !is_saved(name, v.number)
+        });
+        // A version that comes back awaits its deletion for another week.
         for (name, key) in &mut self.model.keys {
             let first = &mut key.versions[0];
             if first.deletion.is_some_and(|date| date <= now) && is_saved(*name, first.number) {
-                (first.deletion, first.was_overdue) = (Some(now + WEEK), true);
+                first.deletion = Some(now + WEEK);
             }
         }
         for (name, number, _) in self.model.living() {
@@ -194,6 +197,9 @@ impl Life {
         let doubted = Name::ALL.into_iter().filter(|name| is_named(name) && !is_deleted(name));
         let reserved = Vec::from_iter(doubted.filter(|name| !self.model.keys.contains_key(name)));
         self.model.lost.extend(reserved.into_iter().filter(|_| self.recoveries.len() > 1));
+        // Only a recovery that saves a key of that name ends a reservation.
+        let kept = recovery.reserved.iter().filter(|name| !self.model.keys.contains_key(name));
+        self.model.lost.extend(kept);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! The invariants about reports: every decision is in the feed, and the status agrees with the model.
 
-use super::{Life, commands::has_conditions, machines::LOCAL_REASON};
+use super::{Life, commands::has_conditions, machines::LOCAL_REASON, mistakes::check_refused};
 use crate::{
     failure::{Result, ensure},
     model::Waiting,
@@ -87,10 +87,12 @@ impl Life {
             let right: &[&str] = match key {
                 None if self.model.unborn.contains(&name) => &["absent", "pending"],
                 None => &["absent"],
-                // The last release lists a deletion as pending again once a node has joined.
+                // It takes a tombstone to list a key as destroyed. The last release lists a deletion as
+                // pending again once a node has joined.
                 Some(key)
                     if self.model.is_past(key.deletion)
                         && key.is_deletion_agreed
+                        && key.deleters.and(self.model.running()).count() > 0
                         && !self.model.is_earlier_release =>
                 {
                     &["destroyed", "absent"]
@@ -440,13 +442,19 @@ impl Life {
                 ensure!(is_shown, Status, "the schedule of {name} has not run: {findings}");
                 Ok(())
             })?;
-            self.order(&format!("key schedule-rotation {name} --end"))?.exits(self.done(Seal))?;
+            let ran = self.order(&format!("key schedule-rotation {name} --end"))?;
+            // A recovery may have left it out, or a plan may have ended it.
+            if key.has_former_schedule && ran.stderr.contains("has no schedule of versions") {
+                check_refused(&ran)?;
+            } else {
+                ran.exits(self.done(Seal))?;
+            }
             self.model.has_ended_schedule = true;
         }
         if has_rotated(self)? {
             self.model.add_version(name, key.newest().committee);
         }
-        self.model.key_mut(name).rotation = None;
+        self.model.key_mut(name).end_schedule();
         Ok(())
     }
 

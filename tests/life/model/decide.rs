@@ -1,7 +1,7 @@
 //! What decisions do. A loss acts at once, and a gain waits for the cooling-off.
 
 use super::{
-    Key, LONE_FREEZE, LoneFreeze, Mandate, Model, Rotation, Subject, Version, WEEK, Waiting,
+    Key, LONE_FREEZE, LoneFreeze, MONTH, Mandate, Model, Rotation, Subject, Version, WEEK, Waiting,
 };
 use crate::step::{
     Committee,
@@ -278,6 +278,7 @@ impl Model {
             // The holder's deletion may lapse with the mandate.
             Delete(name) => {
                 self.key_mut(name).is_deletion_agreed = self.is_whole() && name != Name::Shop;
+                self.key_mut(name).deleters = self.nodes;
             }
             Drain(from, to) => self.reshare(|_, version| {
                 let Committee { threshold, nodes } = version.terms();
@@ -344,6 +345,10 @@ impl Model {
 }
 
 impl Key {
+    pub(crate) fn end_schedule(&mut self) {
+        (self.rotation, self.former_due, self.has_former_schedule) = (None, None, false);
+    }
+
     fn new(name: Name, scheme: Scheme) -> Self {
         Self {
             scheme,
@@ -356,6 +361,7 @@ impl Key {
             is_disabled: false,
             deletion: None,
             is_deletion_agreed: false,
+            deleters: Nodes::default(),
             has_lost_version: false,
             is_cancellation_signed: false,
             has_alias: false,
@@ -363,6 +369,7 @@ impl Key {
             export: None,
             rotation: None,
             has_former_schedule: false,
+            former_due: None,
             has_refreshes: false,
             frozen_at: Nodes::default(),
             is_move_ordered: false,
@@ -380,12 +387,22 @@ impl Key {
         }
         match decision {
             ScheduleRotation(_) | StartRotation(_) => {
-                self.has_former_schedule = false;
+                (self.has_former_schedule, self.former_due) = (false, None);
                 let (is_yearly, committee) =
                     (matches!(decision, StartRotation(_)), self.newest().committee);
                 self.rotation = Some(Rotation::new(committee, since, is_yearly));
             }
-            EndRotation(_) => self.rotation = None,
+            // A plan does not see a schedule that waits for a move, and that move may start it again.
+            EndRotation(_) => {
+                let is_paused = |r: &Rotation| !r.is_yearly && (r.is_stranded || r.is_disturbed);
+                let paused = self.rotation.take().filter(is_paused);
+                self.has_former_schedule |= paused.is_some();
+                self.former_due = self.former_due.or(paused.map(|r| r.since + MONTH));
+            }
+            // The schedule may have followed an earlier move, and a move by file leaves it there.
+            Move(_, to) => {
+                self.rotation.iter_mut().for_each(|r| r.is_disturbed |= r.committee == to)
+            }
             ScheduleRefresh(_) => self.has_refreshes = true,
             Export(_) => self.export = Some(in_a_week),
             CloseExport(_) => self.export = None,
@@ -394,7 +411,9 @@ impl Key {
             Alias(_) => self.has_alias = true,
             Delete(_) => (self.deletion, self.is_cancellation_signed) = (Some(in_a_week), false),
             CancelDeletion(_) => (self.deletion, self.is_deletion_agreed) = (None, false),
-            DeleteVersion(_) => self.versions[0].deletion = Some(in_a_week),
+            DeleteVersion(_) => {
+                (self.versions[0].deletion, self.versions[0].first_due) = (Some(in_a_week), None);
+            }
             Grant(_, grantee) => {
                 self.grants.retain(|other| other.party() != grantee.party());
                 self.grants.insert(grantee);

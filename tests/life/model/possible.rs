@@ -276,7 +276,14 @@ impl Model {
             Drain(from, to) => self.can_drain(from, to),
             Repair => {
                 let mut damaged = self.damaged().peekable();
+                let node = self.node_to_repair();
+                let is_moved = |v: &Version| {
+                    v.replaced.count() > 0 || node.is_some_and(|n| v.committee.nodes.has(n))
+                };
                 damaged.peek().is_some()
+                    && self.overdue().all(|(key, v)| {
+                        !is_moved(v) || self.can_move_overdue(key, v, v.committee.nodes)
+                    })
                     && damaged.all(|(name, _, v)| {
                         self.keys[&name].can_move()
                             && self.are_running(v.committee)
@@ -407,6 +414,8 @@ impl Model {
             || self.cooling.contains(&Some(Name::Shop))
             || !self.rivals(decision).is_empty()
             || (self.does_without_member(decision) && mandate.committee.mandated_absences() == 0)
+            // A holder builds on the word of the mandate's threshold of nodes, wherever its key is.
+            || self.running().count() < mandate.committee.threshold
             || self.is_lost(Name::Shop)
             || self.is_dealt(decision)
         {
@@ -444,6 +453,10 @@ impl Model {
         // With a time for single keys, only a part of the drain would wait.
         (self.cooling.is_empty() || self.cooling.contains(&None))
             && held.peek().is_some()
+            && self.overdue().filter(|(_, v)| v.committee.nodes.has(from)).all(|(key, v)| {
+                let nodes = v.committee.nodes.without(from).with(to);
+                !key.scheme.is_hybrid() && self.can_move_overdue(key, v, nodes)
+            })
             && held.all(|(name, _, version)| {
                 let (key, nodes) = (&self.keys[&name], version.committee.nodes);
                 key.can_move()

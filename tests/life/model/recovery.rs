@@ -1,6 +1,6 @@
 //! What a recovery brings back, which risks its operators have to accept, and what can happen meanwhile.
 
-use super::{Key, Model, Subject, Version, WEEK};
+use super::{Key, MONTH, Model, Subject, Version, WEEK};
 use crate::step::{
     Choice, Committee, Decision, Duty, Name, Nodes, Phase, Scope, Source, Step, Target,
 };
@@ -22,8 +22,12 @@ pub(crate) struct Recovery {
     pub(crate) adopts_in_part: bool,
     /// The keys that were only ordered, and whose names no earlier recovery has reserved.
     pub(crate) unborn: BTreeSet<Name>,
+    /// The names that earlier recoveries have reserved.
+    pub(crate) reserved: BTreeSet<Name>,
     /// The births of the versions that were destroyed since the backup. A later seal voids them.
     pub(crate) destroyed: BTreeSet<usize>,
+    /// The births of the keys that were already due to be destroyed when the backup was copied.
+    pub(crate) uncopied: BTreeSet<usize>,
     /// The backup is from an earlier roster.
     pub(crate) may_lack_seal: bool,
     /// Fewer of the roster's nodes than the highest threshold state what they have applied.
@@ -42,8 +46,9 @@ impl Model {
                     && fates.contains(&Some(true))
                     && !fates.contains(&None)
             }
-            Source::Backup => self.copy.iter().flat_map(|copy| &copy.keys).any(|(name, key)| {
-                let is_void = self.has_old_copy() && self.is_past(self.keys[name].deletion);
+            Source::Backup => self.copy.iter().flat_map(|copy| copy.keys.values()).any(|key| {
+                let lives = |v: &Version| self.living().any(|(.., own)| own.birth == v.birth);
+                let is_void = self.has_old_copy() && !key.versions.iter().any(lives);
                 key.deletion.is_none() && !is_void
             }),
             Source::LateDisks(choice) => {
@@ -204,7 +209,12 @@ impl Model {
             adopted,
             losses: losses.collect(),
             unborn: &self.unborn - &self.lost,
+            reserved: before.lost.clone(),
             destroyed: &before.births() - &living,
+            uncopied: (before.copy.iter().filter(|_| source == Source::Backup))
+                .flat_map(|copy| copy.keys.values().filter(|key| copy.is_past(key.deletion)))
+                .map(|key| key.newest().birth)
+                .collect(),
             may_lack_seal: source == Source::Backup && before.has_old_copy(),
             lacks_proof: Some(witnesses.count()) < highest,
             lacks_nodes: witnesses != self.nodes,
@@ -244,6 +254,11 @@ impl Model {
             .filter(|key| source == Source::Backup && key.is_cancellation_signed)
         {
             key.is_disabled |= key.deletion.take().is_some();
+        }
+        for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+            let mut known = before.keys.values().flat_map(|key| &key.versions);
+            let newer = known.find(|v| v.birth == version.birth).and_then(|v| v.deletion);
+            version.first_due = version.first_due.or(version.deletion).or(newer);
         }
         let is_mendable = matches!(source, Source::Disks(_)) && !recovery.losses.is_empty();
         self.before_loss = is_mendable.then(|| Rc::new(before));
@@ -291,7 +306,7 @@ impl Model {
     fn adopt_late_keys(&mut self, choice: Choice) -> Nodes {
         let then = self.before_loss.clone().expect("a rescue has lost keys");
         let mut names: Vec<Name> = self.late_keys().map(|(name, _)| *name).collect();
-        names.retain(|name| choice == Choice::Older || !self.keys.contains_key(name));
+        names.retain(|name| choice == Choice::Older || self.living().all(|(key, ..)| key != *name));
         for name in names {
             let had_namesake = self.keys.insert(name, then.keys[&name].clone()).is_some();
             self.freezes.remove(&Target::Key(name));
@@ -319,6 +334,8 @@ impl Model {
         for key in self.keys.values_mut() {
             key.is_disabled |= key.deletion.take().is_some();
             key.has_former_schedule |= key.rotation.is_some();
+            let monthly = key.rotation.filter(|rotation| !rotation.is_yearly);
+            key.former_due = key.former_due.or(monthly.map(|rotation| rotation.since + MONTH));
             (key.announced, key.promised) = Default::default();
             (key.export, key.rotation, key.has_refreshes, key.frozen_at) = Default::default();
             (key.is_overruled, key.may_skip_numbers, key.is_deletion_agreed) = (true, true, false);

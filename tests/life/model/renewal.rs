@@ -66,7 +66,19 @@ impl Model {
             Stage::Resume => next == Some(Stage::Continue),
             Stage::Continue => next == Some(stage) || is_free && self.has_sequel(),
         };
-        is_turn && is_known && !has_rival && !self.may_hide_key()
+        let moves = matches!(stage, Stage::Approve | Stage::Continue);
+        let is_doubtful = self.may_hide_key() || moves && self.may_block_later_version();
+        is_turn && is_known && !has_rival && !is_doubtful
+    }
+
+    /// Returns whether a version holds up the next one's move, unless nodes have destroyed it by now.
+    fn may_block_later_version(&self) -> bool {
+        let away = self.dead_node().into_iter().fold(self.away, Nodes::without);
+        self.overdue().filter(|(key, _)| !self.is_past(key.deletion)).any(|(key, version)| {
+            let nodes = version.committee.nodes;
+            let absent = nodes.count() - nodes.minus(away).minus(key.frozen_at).count();
+            version.absences < absent && key.versions.get(1).is_some_and(|v| absent <= v.absences)
+        })
     }
 
     /// Returns whether a waiting roster is left to later steps, and not submitted as soon as it is due.
@@ -280,6 +292,12 @@ impl Model {
             let rotation = Rotation::new(key.newest().committee, self.now, false);
             key.rotation.get_or_insert(Rotation { is_disturbed: true, ..rotation });
         }
+    }
+
+    /// Returns the keys whose schedule from before a recovery is overdue. A move may have started it.
+    pub(crate) fn overdue_schedules(&self) -> Vec<Name> {
+        let overdue = self.keys.iter().filter(|(_, key)| self.is_past(key.former_due));
+        overdue.filter(|_| self.recovery.is_none()).map(|(name, _)| *name).collect()
     }
 
     /// Returns the versions whose move is ordered, and that nothing holds up. A key's versions move in

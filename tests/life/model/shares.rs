@@ -1,6 +1,6 @@
 //! Where shares are: what new versions, reshares and rosters do to them.
 
-use super::{Model, Rotation, Version};
+use super::{Key, Model, Rotation, Version};
 use crate::step::{
     Committee,
     Decision::{self, *},
@@ -28,12 +28,14 @@ impl Model {
             has_recovery_order: false,
             is_refresh_overdue: false,
             in_former_homes: Nodes::default(),
-            was_overdue: false,
+            unrepaired: Nodes::default(),
+            first_due: None,
             former: Vec::new(),
             stragglers: Nodes::default(),
             alternatives: Vec::new(),
             later: Vec::new(),
         });
+        key.former_due = None;
         let yearly = key.rotation.filter(|rotation| rotation.is_yearly);
         key.rotation = yearly.map(|rotation| Rotation { is_disturbed: true, ..rotation });
     }
@@ -74,6 +76,10 @@ impl Model {
                 version.former.push(std::mem::replace(&mut version.committee, committee));
                 version.holders = committee.nodes.minus(self.away).minus(key.frozen_at);
                 version.absences = absences.min(committee.most_absences());
+                if [key.deletion, version.deletion].iter().flatten().any(|date| *date <= self.now) {
+                    version.unrepaired =
+                        version.replaced.iter().fold(version.unrepaired, Nodes::with);
+                }
                 (version.replaced, version.in_former_homes) = Default::default();
                 (version.absentee, version.ordered) = (None, None);
                 (version.has_recovery_order, version.is_refresh_overdue) = (false, false);
@@ -92,6 +98,9 @@ impl Model {
                 version.stragglers =
                     self.away.iter().filter(was_member).fold(version.stragglers, Nodes::with);
             }
+        }
+        if let RemoveNode(node) | ReplaceNode(node) | RenewNode(node) = decision {
+            self.keys.values_mut().for_each(|key| key.deleters = key.deleters.without(node));
         }
         match decision {
             AddNode(node) => {
@@ -154,13 +163,26 @@ impl Model {
         !self.unborn.is_empty() && self.away.count() >= if self.is_earlier_release { 1 } else { 2 }
     }
 
-    /// Returns whether a restarted node may stay in quarantine, because too few nodes run for a version
-    /// whose deletion is overdue.
+    /// Returns the versions that nodes may still keep after the date of their deletion.
+    pub(crate) fn overdue(&self) -> impl Iterator<Item = (&Key, &Version)> {
+        let keys = self.keys.values().filter(|key| !key.is_deletion_agreed);
+        keys.flat_map(|key| key.versions.iter().map(move |version| (key, version)))
+            .filter(|(key, version)| self.is_past(key.deletion) || self.is_past(version.deletion))
+    }
+
+    /// Returns whether a restarted node may stay in quarantine, because too few nodes run for an
+    /// overdue version.
     pub(super) fn lacks_witnesses(&self) -> bool {
-        let overdue = self.keys.values().filter(|key| !key.is_deletion_agreed);
-        overdue
-            .flat_map(|key| &key.versions)
-            .any(|v| self.running().count() < v.committee.threshold)
+        self.overdue().any(|(_, version)| self.running().count() < version.committee.threshold)
+    }
+
+    /// Returns whether a repair or a drain, which also takes an overdue version along, can move it.
+    pub(super) fn can_move_overdue(&self, key: &Key, version: &Version, to: Nodes) -> bool {
+        to.and(self.away).count() == 0
+            && !self.halts(to)
+            && key.frozen_at.count() == 0
+            && to.and(self.nodes).count() > version.terms().threshold
+            && version.holders.minus(self.away).count() >= version.committee.threshold
     }
 
     /// Returns whether an offline member could hold the cancellation of a deletion that is overdue. A
