@@ -319,10 +319,14 @@ impl Delivery {
         Err(Fault::new(FaultKind::AlreadyExists, text))
     }
 
-    /// Fails if half of an order's committee makes it wait, so that its operator announces it. A node
-    /// that lacks the key's newest version judges by an older one, and may have taken the order.
+    /// Fails if half of an order's committee makes it wait, or most nodes if it has none, so that its
+    /// operator announces it. A node that lacks the key's newest version or an earlier announcement
+    /// judges by less, and may have taken the order.
     fn check_no_wait(&self, order: &VerifiedOrder) -> Result<(), Fault> {
-        let Some(committee) = schedule::committee(order.order()) else { return Ok(()) };
+        let Some(committee) = schedule::committee(order.order()) else {
+            let mut waits = self.failed.values().filter(|fault| must_wait(fault));
+            return waits.nth(self.asked() / 2).map_or(Ok(()), |fault| Err(fault.clone()));
+        };
         let faults = committee.indices().filter_map(|member| self.failed.get(&member));
         let waits: Vec<&Fault> = faults.filter(|fault| must_wait(fault)).collect();
         let fault = waits.first().filter(|_| 2 * waits.len() >= committee.size());

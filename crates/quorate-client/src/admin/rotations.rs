@@ -146,6 +146,13 @@ impl Admin<'_> {
             // A schedule that today's rules forbid must not stop the move. Nodes hold it back, and the
             // status reports it.
             Err(AdminError::Invalid(_)) => Ok(None),
+            Ok(Some(order)) => {
+                let rule = Box::pin(self.operator.client().owner_rule_among(&|_| true)).await;
+                let is_forbidden = Terms::stated(&order.action)
+                    .zip(rule)
+                    .is_some_and(|(terms, rule)| rule.nodes.check(terms.committee).is_err());
+                Ok((!is_forbidden).then_some(order))
+            }
             drafted => drafted,
         }
     }
