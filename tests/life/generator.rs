@@ -158,7 +158,10 @@ impl Generator {
         if !model.outdated.is_empty() && self.left <= self.upgrade_at && self.rng.random_bool(0.55)
         {
             let upgrades = model.outdated.iter().map(|host| Step::Upgrade(*host));
-            return upgrades.filter(|step| model.is_possible(*step)).choose(&mut self.rng);
+            let upgrade = upgrades.filter(|step| model.is_possible(*step)).choose(&mut self.rng);
+            if upgrade.is_some() {
+                return upgrade;
+            }
         }
         // The last step may have added this client too, or ended otherwise than foreseen.
         let may_lapse = |step| matches!(step, Step::Inbox(_) | Step::Fetch | Step::Restore(_));

@@ -1136,6 +1136,18 @@ fn an_overdue_key_loses_half_of_its_members() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_join_waits_although_a_new_node_takes_it() {
+    passes("lone-join");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_forbidden_schedule_stays_behind_a_move() {
+    passes("owner-schedule");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -71,6 +71,8 @@ pub(crate) struct Life {
     shelved: Vec<(Decision, Vec<String>)>,
     /// The events that the feed has yet to show.
     expected: Vec<reports::Event>,
+    /// The changes of the group that the feed had before their time, since a new node took them at once.
+    early_groups: Vec<String>,
     /// Numbers the folders of custodians' seeds.
     generation: usize,
     copied_generation: usize,
@@ -113,6 +115,7 @@ impl Life {
             calm_at: Millis(0),
             shelved: Vec::new(),
             expected: Vec::new(),
+            early_groups: Vec::new(),
             generation: 0,
             copied_generation: 0,
             notes: renewal::Notes::default(),

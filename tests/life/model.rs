@@ -163,6 +163,8 @@ pub(crate) struct Key {
     pub(crate) has_former_schedule: bool,
     /// The time by which that schedule is due, unless it is yearly or has ended.
     former_due: Option<Hours>,
+    /// A move may have started that schedule again.
+    may_resume: bool,
     pub(crate) has_refreshes: bool,
     /// The node whose administrator has frozen it, if any.
     pub(crate) frozen_at: Nodes,
@@ -207,6 +209,8 @@ pub(crate) struct Version {
     pub(crate) replaced: Nodes,
     /// Those of them that were renewed, and keep their share beside the former identity.
     in_former_homes: Nodes,
+    /// Nothing keeps the nodes from destroying it at its date.
+    pub(crate) is_gone_when_due: bool,
     /// The replaced members whose successors may have got nothing, since it was due to be destroyed.
     unrepaired: Nodes,
     /// The date that its deletion had before a recovery. Later plans go by that.
@@ -471,6 +475,11 @@ impl Rotation {
 }
 
 impl Version {
+    /// Returns the absences that its order may allow.
+    fn most_allowed(&self) -> usize {
+        self.absences.max(self.later_absences.unwrap_or(0))
+    }
+
     /// Returns the committee of its newest order, finished or not.
     fn terms(&self) -> Committee {
         self.ordered.unwrap_or(self.committee)

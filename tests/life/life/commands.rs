@@ -198,7 +198,7 @@ impl Life {
     pub(super) fn loss_consent(&self) -> &'static str {
         // Only a majority of its members can show that a key's deletion is due.
         let is_halved = self.model.overdue().any(|(key, v)| {
-            key.deletion.is_some() && 2 * v.replaced.count() >= v.committee.nodes.count()
+            self.model.is_past(key.deletion) && 2 * v.replaced.count() >= v.committee.nodes.count()
         });
         let may_lose = self.model.may_hide_key() || self.model.may_doubt_deletion() || is_halved;
         if may_lose { "--accept-lost-keys" } else { "" }

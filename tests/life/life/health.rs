@@ -17,11 +17,15 @@ impl Life {
     pub(crate) fn end(&mut self) -> Result {
         // The next steps can wait too, and the status is checked best while nothing should.
         self.check_before(Step::Wait)?;
+        let lacks_witnesses = self.model.lacks_witnesses();
         if self.model.is_possible(Step::RestartNodes) {
             self.step(Step::RestartNodes)?;
         }
         while let Some(step) = self.next_relief() {
             self.step(step)?;
+        }
+        if lacks_witnesses && self.model.is_possible(Step::RestartNodes) {
+            self.step(Step::RestartNodes)?;
         }
         if self.model.files.len() > 1 {
             self.step(Step::ExportFile)?;
@@ -273,6 +277,9 @@ impl Life {
         {
             let shown =
                 self.world.run(&format!("quorate --home {} key show {name}", self.operator()));
+            if shown.code != 0 {
+                super::mistakes::check_refused(&shown)?;
+            }
             if shown.code != 0 || (shown.stdout + &shown.stderr).contains(" again") {
                 let again =
                     if key.deletion.is_some() { Delete(*name) } else { DeleteVersion(*name) };

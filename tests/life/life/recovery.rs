@@ -173,7 +173,7 @@ impl Life {
         for (name, key) in &mut self.model.keys {
             let first = &mut key.versions[0];
             if first.deletion.is_some_and(|date| date <= now) && is_saved(*name, first.number) {
-                first.deletion = Some(now + WEEK);
+                (first.deletion, first.is_gone_when_due) = (Some(now + WEEK), false);
             }
         }
         for (name, number, _) in self.model.living() {

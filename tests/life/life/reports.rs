@@ -64,8 +64,13 @@ impl Life {
             // An event that is expected by its ID must not pass for one of which only the kind is known.
             if let Some((found, _)) = fitting.min_by_key(|(_, (_, id))| id.is_none()) {
                 self.expected.remove(found);
+            } else if event["event"] == "set-group" || event["operation"] == "set-group" {
+                self.early_groups.push(text(&event["id"]).into());
             }
         }
+        let is_early = |id: &String| self.early_groups.iter().any(|early| early.starts_with(id));
+        self.expected
+            .retain(|(name, id)| *name != "set-group" || !id.as_ref().is_some_and(is_early));
         ensure!(self.expected.is_empty(), Feed, "the feed lacks {:?}", self.expected);
         Ok(())
     }

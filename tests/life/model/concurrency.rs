@@ -1,6 +1,6 @@
 //! Decisions that overlap with each other, or with a kill or a partition.
 
-use super::{Model, Version};
+use super::{Model, OWN, Subject, Version};
 use crate::step::{
     Decision::{self, *},
     Step, Trouble, Victim,
@@ -34,7 +34,20 @@ impl Model {
         };
         // Their commands would take one name for their files.
         let share_a_name = matches!((one, other), (Export(_), Export(_)) | (Alias(_), Alias(_)));
+        // A move takes a schedule along only until the owner's rule forbids that.
+        let forbids_schedule = |rule, change| {
+            rule == NameOwner
+                && matches!(change, Move(..) | Drain(..))
+                && self.is_plain(change)
+                && self.after(change).keys.iter().any(|(name, key)| {
+                    self.subjects(change).contains(&Subject::Shares(*name))
+                        && (key.rotation.is_some() || key.has_former_schedule)
+                        && key.newest().committee.threshold <= usize::from(OWN)
+                })
+        };
         !share_a_name
+            && !forbids_schedule(one, other)
+            && !forbids_schedule(other, one)
             && result(one, other).is_some_and(|end| Some(end) == result(other, one))
             && self.subjects(one).iter().all(|subject| !self.subjects(other).contains(subject))
     }
@@ -54,7 +67,7 @@ impl Model {
         };
         for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
             let lacking = version.committee.nodes.minus(version.holders).count();
-            if lacking < version.absences && !before.contains(&epoch(version)) {
+            if lacking < version.most_allowed() && !before.contains(&epoch(version)) {
                 version.holders = version.holders.without(node);
             }
         }

@@ -119,6 +119,18 @@ impl Model {
         }
     }
 
+    /// Returns whether a removal waits only for as long as the nodes keep an overdue key.
+    pub(super) fn may_wait_for_overdue(&self, decision: Decision) -> bool {
+        if !matches!(decision, Leave(_)) || self.must_wait(decision) || self.overdue().count() == 0
+        {
+            return false;
+        }
+        let mut kept = self.clone();
+        let overdue = kept.keys.values_mut().filter(|key| !key.is_deletion_agreed);
+        overdue.for_each(|key| key.deletion = None);
+        kept.must_wait(decision)
+    }
+
     /// A newcomer gains the group's keys, and a leaver the end of the group's approval rules.
     fn group_waits(&self, decision: Decision, cools: impl Fn(Name) -> bool) -> bool {
         let joins = matches!(decision, Join(_));
@@ -280,6 +292,10 @@ impl Model {
                 self.key_mut(name).is_deletion_agreed = self.is_whole() && name != Name::Shop;
                 self.key_mut(name).deleters = self.nodes;
             }
+            DeleteVersion(name) => {
+                let is_agreed = self.is_whole() && name != Name::Shop && !self.is_earlier_release;
+                self.key_mut(name).versions[0].is_gone_when_due = is_agreed;
+            }
             Drain(from, to) => self.reshare(|_, version| {
                 let Committee { threshold, nodes } = version.terms();
                 let drained = Committee { threshold, nodes: nodes.without(from).with(to) };
@@ -346,7 +362,8 @@ impl Model {
 
 impl Key {
     pub(crate) fn end_schedule(&mut self) {
-        (self.rotation, self.former_due, self.has_former_schedule) = (None, None, false);
+        (self.rotation, self.former_due) = (None, None);
+        (self.has_former_schedule, self.may_resume) = (false, false);
     }
 
     fn new(name: Name, scheme: Scheme) -> Self {
@@ -370,6 +387,7 @@ impl Key {
             rotation: None,
             has_former_schedule: false,
             former_due: None,
+            may_resume: false,
             has_refreshes: false,
             frozen_at: Nodes::default(),
             is_move_ordered: false,
@@ -397,6 +415,7 @@ impl Key {
                 let is_paused = |r: &Rotation| !r.is_yearly && (r.is_stranded || r.is_disturbed);
                 let paused = self.rotation.take().filter(is_paused);
                 self.has_former_schedule |= paused.is_some();
+                self.may_resume = paused.map_or(self.may_resume, |r| !r.is_stranded);
                 self.former_due = self.former_due.or(paused.map(|r| r.since + MONTH));
             }
             // The schedule may have followed an earlier move, and a move by file leaves it there.

@@ -11,6 +11,7 @@ impl Model {
     pub(crate) fn simulate(&mut self, step: Step) {
         self.foresee(step);
         self.release_group_order();
+        self.overdue_schedules().into_iter().for_each(|name| self.key_mut(name).end_schedule());
     }
 
     /// Takes a step. Where a cluster has a choice, this takes one of its outcomes.
@@ -94,7 +95,7 @@ impl Model {
                     if self.must_rotate(name) {
                         self.add_version(name, self.keys[&name].newest().committee);
                     }
-                    self.key_mut(name).rotation = None;
+                    self.key_mut(name).end_schedule();
                 }
             }
             Step::Fetch => self.fetch(),
@@ -172,8 +173,11 @@ impl Model {
         let Victim::Node(node) = victim else { return };
         for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
             let lacking = version.committee.nodes.minus(version.holders).count();
-            let allowed =
-                if is_recovery { version.committee.most_absences() } else { version.absences };
+            let allowed = if is_recovery {
+                version.committee.most_absences()
+            } else {
+                version.most_allowed()
+            };
             if lacking < allowed && version.absentee != Some(node) {
                 version.holders = version.holders.without(node);
             }
@@ -184,6 +188,10 @@ impl Model {
     pub(crate) fn pass(&mut self, time: Hours) -> Vec<Waiting> {
         self.now += time;
         self.expire();
+        if self.away.count() == 0 && self.halted().count() == 0 {
+            let versions = self.keys.values_mut().flat_map(|key| &mut key.versions);
+            versions.for_each(|version| version.is_refresh_overdue = false);
+        }
         // Coordinators submit the orders before an operator submits a roster.
         self.waiting.sort_by_key(|waiting| waiting.decision.is_roster());
         let (staged, due) = self.waiting.iter().partition(|waiting| self.is_staged(waiting));
@@ -207,8 +215,7 @@ impl Model {
         let halted = self.halted();
         for key in self.keys.values_mut().filter(|key| self.has_refresh_rule || key.has_refreshes) {
             let allows_absence = |version: &&mut Version| {
-                version.absences > 0
-                    || version.later_absences > Some(0)
+                version.most_allowed() > 0
                     || version.has_recovery_order && version.committee.most_absences() > 0
             };
             for version in key.versions.iter_mut().filter(allows_absence) {

@@ -138,7 +138,7 @@ impl Model {
                 continue;
             }
             let Some(decision) = state.toward(file, setting) else { continue };
-            if !self.rivals(decision).is_empty() {
+            if !self.rivals(decision).is_empty() || state.may_wait_for_overdue(decision) {
                 return None;
             }
             // Operators sign no version that breaks the owner's rule while that is in force.

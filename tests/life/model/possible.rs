@@ -187,6 +187,7 @@ impl Model {
             && self.keeps_owner_rule(decision)
             && !self.awaits(decision)
             && !outgrows_drain
+            && !self.may_wait_for_overdue(decision)
             && !self.crosses_renewal(decision)
             && (may_contest || self.rivals(decision).is_empty() || self.overtakes(decision))
     }

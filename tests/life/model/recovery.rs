@@ -339,6 +339,8 @@ impl Model {
             (key.announced, key.promised) = Default::default();
             (key.export, key.rotation, key.has_refreshes, key.frozen_at) = Default::default();
             (key.is_overruled, key.may_skip_numbers, key.is_deletion_agreed) = (true, true, false);
+            key.versions[0].is_gone_when_due =
+                key.versions[0].deletion.is_some_and(|date| date <= self.now);
             if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {
                 *date = self.now + WEEK;
             }
@@ -347,6 +349,7 @@ impl Model {
         for key in self.keys.values_mut().filter(|key| !key.scheme.is_rsa()) {
             key.versions.iter_mut().for_each(|version| version.has_recovery_order = true);
         }
+        self.keys.values_mut().for_each(|key| key.may_resume = false);
         self.release_leavers();
     }
 
@@ -356,6 +359,7 @@ impl Model {
         for (name, key) in &mut self.keys {
             if is_void(*name, &key.versions[0]) {
                 (key.versions[0].deletion, key.has_lost_version) = (Some(self.now), true);
+                key.versions[0].is_gone_when_due = true;
             }
         }
         self.end_orphaned_rules();

@@ -290,13 +290,15 @@ impl Model {
     pub(super) fn revive_schedules(&mut self) {
         for key in self.keys.values_mut().filter(|key| key.has_former_schedule) {
             let rotation = Rotation::new(key.newest().committee, self.now, false);
+            key.may_resume = true;
             key.rotation.get_or_insert(Rotation { is_disturbed: true, ..rotation });
         }
     }
 
-    /// Returns the keys whose schedule from before a recovery is overdue. A move may have started it.
+    /// Returns the keys whose paused schedule is overdue, and may have been started by a move.
     pub(crate) fn overdue_schedules(&self) -> Vec<Name> {
-        let overdue = self.keys.iter().filter(|(_, key)| self.is_past(key.former_due));
+        let overdue =
+            self.keys.iter().filter(|(_, key)| key.may_resume && self.is_past(key.former_due));
         overdue.filter(|_| self.recovery.is_none()).map(|(name, _)| *name).collect()
     }
 

@@ -30,6 +30,7 @@ impl Model {
             in_former_homes: Nodes::default(),
             unrepaired: Nodes::default(),
             first_due: None,
+            is_gone_when_due: false,
             former: Vec::new(),
             stragglers: Nodes::default(),
             alternatives: Vec::new(),
@@ -73,6 +74,7 @@ impl Model {
                     copy.alternatives.push(committee);
                     copy.later.push((committee, absences));
                 }
+                key.may_resume |= key.has_former_schedule;
                 version.former.push(std::mem::replace(&mut version.committee, committee));
                 version.holders = committee.nodes.minus(self.away).minus(key.frozen_at);
                 version.absences = absences.min(committee.most_absences());
@@ -166,13 +168,17 @@ impl Model {
     /// Returns the versions that nodes may still keep after the date of their deletion.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (&Key, &Version)> {
         let keys = self.keys.values().filter(|key| !key.is_deletion_agreed);
-        keys.flat_map(|key| key.versions.iter().map(move |version| (key, version)))
-            .filter(|(key, version)| self.is_past(key.deletion) || self.is_past(version.deletion))
+        keys.flat_map(|key| key.versions.iter().map(move |version| (key, version))).filter(
+            |(key, version)| {
+                self.is_past(key.deletion)
+                    || self.is_past(version.deletion) && !version.is_gone_when_due
+            },
+        )
     }
 
     /// Returns whether a restarted node may stay in quarantine, because too few nodes run for an
     /// overdue version.
-    pub(super) fn lacks_witnesses(&self) -> bool {
+    pub(crate) fn lacks_witnesses(&self) -> bool {
         self.overdue().any(|(_, version)| self.running().count() < version.committee.threshold)
     }
 
@@ -200,6 +206,9 @@ impl Model {
     pub(super) fn disturb_deletions(&mut self) {
         for key in self.keys.values_mut() {
             key.is_deletion_agreed &= key.deletion.is_some_and(|date| date <= self.now);
+            for version in &mut key.versions {
+                version.is_gone_when_due &= version.deletion.is_some_and(|date| date <= self.now);
+            }
         }
     }
 
