@@ -29,7 +29,9 @@ fn announced(cluster: &Cluster, output: &Output) -> String {
     assert_eq!(output.status.code(), Some(8), "{}", stderr(output));
     let orders = listed(cluster);
     let hashes = orders.iter().map(|order| order["order"].as_str().unwrap());
-    hashes.into_iter().find(|hash| stderr(output).contains(&hash[..8])).unwrap().into()
+    // A roster's text also names its predecessor.
+    let is_named = |hash: &&str| stderr(output).contains(&format!("order veto {}", &hash[..8]));
+    hashes.into_iter().find(is_named).unwrap().into()
 }
 
 /// Lists all announced orders, also while a node is away.
