@@ -251,7 +251,7 @@ def test_missing_store_stops_the_start(kmip: Kmip) -> None:
     kmip.server.stop()
     shutil.rmtree(kmip.store)
     kmip.store.mkdir()
-    with pytest.raises(RuntimeError, match=r"exited with 78: .*is no store"):
+    with pytest.raises(RuntimeError, match=r"(?s)exited with 78: .*is no store"):
         run(*kmip.server.command)
 
 
