@@ -23,6 +23,7 @@ mod heads;
 mod kek;
 mod keyring;
 mod layout;
+mod lock;
 mod log_files;
 mod log_query;
 mod log_tree;

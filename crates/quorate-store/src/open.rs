@@ -1,15 +1,12 @@
 //! Opening of a store. Damage is refused, never skipped or re-initialised.
 
 use quorate_crypto::{IdentityKey, SecretBytes, ShareIndex};
-use rustix::fs::{FlockOperation, flock};
 use std::{
     fs,
     fs::File,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     sync::Arc,
-    thread,
-    time::Instant,
 };
 
 use crate::{
@@ -23,13 +20,13 @@ use crate::{
     format::Format,
     kek::{Kek, Stretch},
     keyring::Keyring,
+    lock,
     manifest::{Manifest, Slots},
     medium,
     read::{Census, Reading, census},
     read_ahead::ReadAhead,
     room::{Limits, Room},
     seal::Owner,
-    timing::{LOCK_POLL_INTERVAL, LOCK_TIMEOUT},
 };
 
 /// The identity, keys and settings with which a node opens its store.
@@ -185,22 +182,13 @@ pub(crate) fn wrapping_key(
     })
 }
 
-/// Locks the store, and waits up to [`LOCK_TIMEOUT`] if another process holds the lock.
+/// Locks the store, and waits briefly if another process holds the lock.
 pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
     let (file, path) = lock_file(dir)?;
-    let begun = Instant::now();
-    loop {
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => return Ok(file),
-            // After a quick restart, the previous process may still be exiting.
-            Err(rustix::io::Errno::WOULDBLOCK) if begun.elapsed() < LOCK_TIMEOUT => {
-                thread::sleep(LOCK_POLL_INTERVAL);
-            }
-            Err(rustix::io::Errno::WOULDBLOCK) => {
-                return Err(StoreError::InUse { path: dir.to_owned() });
-            }
-            Err(e) => return Err(unreadable(&path, "lock", &e.into())),
-        }
+    match lock::exclusive(&file) {
+        Ok(()) => Ok(file),
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(StoreError::InUse { path: dir.to_owned() }),
+        Err(e) => Err(unreadable(&path, "lock", &e.into())),
     }
 }
 

@@ -1,7 +1,6 @@
 //! Reads what is left in the store of a stopped node, without changing its files.
 
 use quorate_audit::{Chain, Frame};
-use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{self, File},
     os::unix::fs::PermissionsExt,
@@ -19,6 +18,7 @@ use crate::{
     engine::{self, Engine, SCAN_CACHE, guarded},
     format::Format,
     keyring::Keyring,
+    lock,
     manifest::Manifest,
     open::{LOCK, audit_dir, sled_dir, wrapping_key},
     read::Reading,
@@ -150,7 +150,7 @@ impl Store for SalvagedStore {
 pub(crate) fn lock_shared(dir: &Path) -> Result<Option<File>, StoreError> {
     // A copy of a store may lack the file, and a read-only medium may have no locks.
     let Ok(file) = File::open(dir.join(LOCK)) else { return Ok(None) };
-    match flock(&file, FlockOperation::NonBlockingLockShared) {
+    match lock::shared(&file) {
         Err(rustix::io::Errno::WOULDBLOCK) => Err(StoreError::InUse { path: dir.to_owned() }),
         _ => Ok(Some(file)),
     }

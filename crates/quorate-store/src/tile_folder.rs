@@ -7,7 +7,6 @@ use quorate_audit::{
     LogCheckpoint, Note, TILE_WIDTH, Tile, TreeHash, TreeHead, VerifierKey, join_bundle, leaf_hash,
     split_bundle, tree_root,
 };
-use rustix::fs::{FlockOperation, flock};
 use std::{
     collections::BTreeSet,
     fs::{self, File},
@@ -71,9 +70,7 @@ impl TileFolder {
         }
         let lock = File::open(dir).map_err(failed(dir))?;
         // Some network file systems cannot lock a folder, so only a conflict counts.
-        if flock(&lock, FlockOperation::NonBlockingLockExclusive)
-            == Err(rustix::io::Errno::WOULDBLOCK)
-        {
+        if crate::lock::exclusive(&lock) == Err(rustix::io::Errno::WOULDBLOCK) {
             return Err(failed(dir)(io::Error::other("another process is writing this archive")));
         }
         // The folder's own name may be new, so the first sync covers its parent too.

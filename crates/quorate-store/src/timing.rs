@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The time for which a start waits for the store's lock. An exiting process releases the lock
+/// The time for which the lock of a store or an archive is awaited. An exiting process releases it
 /// soon. So does a forked child, which shares all open files until it runs its program.
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 

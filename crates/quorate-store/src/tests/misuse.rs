@@ -182,15 +182,21 @@ fn two_handles_cannot_hold_one_store() {
 }
 
 #[test]
-fn start_waits_for_a_briefly_held_lock() {
+fn briefly_held_locks_are_awaited() {
     let home = home();
     let dir = home.path().join("store");
-    let held = File::open(dir.join("lock")).unwrap();
-    flock(&held, FlockOperation::LockExclusive).unwrap();
-    let ending = thread::spawn(move || {
-        thread::sleep(Duration::from_millis(300));
-        drop(held);
-    });
+    let hold = |path: &Path| {
+        let held = File::open(path).unwrap();
+        flock(&held, FlockOperation::LockExclusive).unwrap();
+        thread::spawn(move || {
+            thread::sleep(Duration::from_millis(300));
+            drop(held);
+        });
+    };
+    hold(&dir.join("lock"));
+    SledStore::salvage(&dir, opening()).unwrap();
+    hold(&dir.join("lock"));
     SledStore::open(&dir, opening()).unwrap();
-    ending.join().unwrap();
+    hold(home.path());
+    crate::TileFolder::lock(home.path()).unwrap();
 }
