@@ -4,7 +4,10 @@
 
 use super::rotate::NewVersion;
 use crate::{
-    commands::share::{moves::ShareHow, single::move_key},
+    commands::share::{
+        moves::ShareHow,
+        single::{MoveReport, move_key},
+    },
     error::Failure,
     ordering::{OrderOut, strict},
     render,
@@ -27,6 +30,10 @@ pub(super) async fn cover(
     args: &NewVersion,
 ) -> Option<Covered> {
     let repeat = repeat?;
+    // The dealer of an RSA key waits for the other signatures, and so gets here alone.
+    if key.order().import().is_some() && operator.cluster().roster().quorum > 1 {
+        return Some(Err(Failure::new("that needs the other operators too")));
+    }
     let (name, version) = (&key.create().name, key.create().version);
     let how = ShareHow {
         version: Some(version.get()),
@@ -38,7 +45,10 @@ pub(super) async fn cover(
     };
     let moved = move_key(operator, name.as_str(), &how, &Change::Schedule(repeat)).await;
     let note = |e: &Failure| strict::note(e.code, "the new version's schedule is not in effect");
-    Some(moved.inspect_err(note).map(|_| repeat))
+    Some(moved.inspect_err(note).and_then(|report| match report {
+        MoveReport::Pending(next) => Err(Failure::new(next)),
+        _ => Ok(repeat),
+    }))
 }
 
 pub(super) fn line(key: &VerifiedKey, covered: &Covered) -> String {

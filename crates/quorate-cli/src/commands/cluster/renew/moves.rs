@@ -77,6 +77,9 @@ pub(super) async fn finish(
     if run.done > 0 || identities.open.iter().any(|open| is_switching(open, known)) {
         let closing = closing(operator, run.ends().is_none() && run.unsigned.is_empty(), known);
         identities = told(operator, "waiting for the nodes to confirm the end", closing).await?;
+    } else if !identities.open.is_empty() {
+        // A coordinator may have finished the moves of an interrupted command meanwhile.
+        identities = read_identities(operator).await?;
     }
     let is_renewed = run.done > 0 || args.code.is_some();
     let named = args.index.filter(|_| !is_renewed);
