@@ -1165,3 +1165,21 @@ fn passes(name: &str) {
 fn kept_steps() -> PathBuf {
     quorate_tests::repository().join("tests/life/steps")
 }
+
+#[test]
+#[ignore = "long"]
+fn repair_refreshes_every_key_of_the_node() {
+    passes("repair-of-all");
+}
+
+#[test]
+#[ignore = "long"]
+fn rotated_rsa_key_claims_no_unsigned_schedule() {
+    passes("rsa-scheduled");
+}
+
+#[test]
+#[ignore = "long"]
+fn unrefreshed_rsa_key_keeps_the_recoverys_order() {
+    passes("rsa-unrefreshed");
+}

@@ -33,7 +33,7 @@ use crate::{
     coverage::Coverage,
     failure::{Check, Failure, Result},
     model::{MONTH, Model, WAIT},
-    step::{Course, Decision, Extra, Source, Step, User},
+    step::{Course, Decision, Extra, Source, Step, Trouble, User},
     world::{
         World, is_earlier_release,
         time::now,
@@ -45,7 +45,8 @@ use std::collections::BTreeMap;
 use tokio::runtime::Runtime;
 
 /// The pauses in which background work must catch up, in seconds of the cluster's time.
-const PATIENCE: [u64; 12] = [1, 3, 6, 11, 31, 3, 61, 6, 301, 6, 3601, 6];
+/// The longest ends all connections, so a schedule's retry after an hour must fall on a later one.
+const PATIENCE: [u64; 14] = [1, 3, 6, 11, 31, 3, 61, 6, 301, 6, 3000, 6, 601, 6];
 
 pub(crate) struct Life {
     pub(crate) model: Model,
@@ -151,6 +152,9 @@ impl Life {
             self.calm_at = now();
         }
         self.act(step)?;
+        if matches!(step, Step::Disturbed(_, Trouble::Cut(_))) {
+            self.note_left_out(&before)?;
+        }
         if before.away.count() > 0
             && self.model.away.count() == 0
             && self.model.overdue().count() > 0

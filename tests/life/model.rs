@@ -495,8 +495,9 @@ impl Version {
     }
 
     fn is_damaged(&self, node_to_repair: Option<Node>) -> bool {
-        let lacking = self.committee.nodes.minus(self.holders);
-        self.replaced.count() > 0 || node_to_repair.is_some_and(|node| lacking.has(node))
+        // `share repair` refreshes all of the node's keys.
+        self.replaced.count() > 0
+            || node_to_repair.is_some_and(|node| self.committee.nodes.has(node))
     }
 }
 

@@ -284,6 +284,14 @@ impl Process {
         }
     }
 
+    /// Waits until it has written these words to its standard error, or has ended.
+    pub(crate) fn await_notice(&mut self, words: &str) -> Result {
+        while !self.has_ended() && !fs::read_to_string(&self.output[1])?.contains(words) {
+            thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+
     /// Types its only answer.
     pub(crate) fn answer(&mut self, line: &str) -> Result {
         Ok(writeln!(self.child.stdin.take().expect("it asks questions"), "{line}")?)

@@ -3,14 +3,29 @@
 use super::{Life, orders::WAITS};
 use crate::{
     failure::Result,
+    model::Model,
     step::{Decision, Step, Trouble, Victim},
-    world::{Process, Ran},
+    world::{Process, Ran, list},
 };
 
 /// The pauses of a partition, in seconds. It ends earlier if the command does.
 const PARTITION: [u64; 4] = [3, 8, 20, 31];
 
 impl Life {
+    /// A partition can end a ceremony's patience with any member.
+    pub(super) fn note_left_out(&mut self, before: &Model) -> Result {
+        // After a recovery, this finds the number of a new version.
+        self.eventually(Self::check_shares)?;
+        let status = self.read("share status --all")?;
+        self.model.leave_out(before, |name, number, node| {
+            list(&status["keys"])
+                .filter(|v| v["key"] == name.to_string() && v["version"] == number)
+                .flat_map(|v| list(&v["nodes"]))
+                .any(|n| n["node"] == node && n["serves"] == true)
+        });
+        Ok(())
+    }
+
     pub(super) fn decide_together(&mut self, decisions: [Decision; 2]) -> Result {
         let homes = self.homes(None);
         let both = |lines: [String; 2], first: usize| -> [Ran; 2] {

@@ -34,7 +34,7 @@ impl Life {
         self.end_traffic()?;
         self.world.note("==== advice");
         let mut followed = Vec::new();
-        while let Some(finding) = self.eventually(|life| life.next_warning(&followed))? {
+        while let Some(finding) = self.eventually(|life| life.lasting_warning(&followed))? {
             ensure!(followed.len() < MAX_ADVICE, Health, "the advice does not end: {finding}");
             match self.follow(&finding) {
                 Ok(()) => followed.push(finding),
@@ -125,6 +125,17 @@ impl Life {
         let next = model.obstacle(renewal.next).is_none().then_some(renewal.next);
         let stages = next.into_iter().chain([Stage::Reject]).map(Step::Renewal);
         stages.chain([Step::Veto(renewal.roster())]).collect()
+    }
+
+    /// Operators look again before they act on a finding that can end by itself.
+    fn lasting_warning(&self, followed: &[Value]) -> Result<Option<Value>> {
+        match self.next_warning(followed)? {
+            Some(finding) if finding["retryable"] == true => {
+                [6, 61, 6].into_iter().for_each(|seconds| self.world.pass(seconds));
+                self.next_warning(followed)
+            }
+            other => Ok(other),
+        }
     }
 
     /// Returns a warning whose advice is yet to be followed. Fails if only others are left.

@@ -192,7 +192,9 @@ impl Life {
     /// A generated RSA key exists only in its command, which therefore runs through the cooling-off.
     fn deal_after_wait(&mut self, decision: Decision) -> Result {
         let ([first, second], line) = (self.homes(Some(decision)), self.command(decision)?);
-        let process = self.spawn_approved(&first, &line, &second)?;
+        let mut process = self.spawn_approved(&first, &line, &second)?;
+        // A jump of the clock would make its first submission time out.
+        process.await_notice("exists only in this process\n")?;
         let id = self.eventually(|life| life.newly_waiting(decision))?;
         self.waiting.push((decision, id));
         self.expect(decision, None, true);

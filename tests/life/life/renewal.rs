@@ -217,7 +217,7 @@ impl Life {
     /// A failed move that states a schedule is also finished by that schedule's next run.
     pub(super) fn follow_scheduled_moves(&mut self) -> Result {
         if self.model.movable().any(|(name, _)| self.model.keys[&name].has_refreshes) {
-            self.world.pass(61);
+            [61, 6].into_iter().for_each(|seconds| self.world.pass(seconds));
             let status = self.read("share status --all")?;
             self.model.finish_moves(|name, version| {
                 let own = list(&status["keys"])

@@ -421,6 +421,8 @@ impl Life {
             // That takes an hour, and must not fall on a jump of the clock, which ends connections.
             [3300, 6].into_iter().chain([31; 8]).for_each(|seconds| self.world.pass(seconds));
         }
+        // A coordinator learns of a schedule with one tick, and tries it with the next.
+        [6, 6].into_iter().for_each(|seconds| self.world.pass(seconds));
         let (key, must_rotate) = (self.model.keys[&name].clone(), self.model.must_rotate(name));
         let has_rotated = |life: &mut Self| -> Result<bool> {
             let listed = life.read(&format!("key list --prefix {name}"))?;

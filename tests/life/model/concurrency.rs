@@ -3,7 +3,7 @@
 use super::{Model, OWN, Subject, Version};
 use crate::step::{
     Decision::{self, *},
-    Step, Trouble, Victim,
+    Name, Node, Step, Trouble, Victim,
 };
 
 impl Model {
@@ -55,6 +55,21 @@ impl Model {
     pub(super) fn can_disturb(&self, decision: Decision, trouble: Trouble) -> bool {
         let (Trouble::Kill(victim) | Trouble::Cut(victim)) = trouble;
         self.is_plain(decision) && !matches!(victim, Victim::Node(n) if !self.running().has(n))
+    }
+
+    /// Takes a member out of each new epoch that may lack one, and does.
+    pub(crate) fn leave_out(&mut self, before: &Self, serves: impl Fn(Name, u32, Node) -> bool) {
+        let epoch = |version: &Version| (version.birth, version.moves());
+        for (name, key) in &mut self.keys {
+            for version in &mut key.versions {
+                let is_new = before.living().all(|(.., old)| epoch(old) != epoch(version));
+                let lacking = version.committee.nodes.minus(version.holders).count();
+                let missed = version.holders.iter().find(|n| !serves(*name, version.number, *n));
+                if let Some(node) = missed.filter(|_| is_new && lacking < version.most_allowed()) {
+                    version.holders = version.holders.without(node);
+                }
+            }
+        }
     }
 
     /// Trouble changes nothing, except that a ceremony which allows an absence may leave the node out.

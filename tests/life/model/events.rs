@@ -155,7 +155,7 @@ impl Model {
 
     fn recover_from(&mut self, source: Source) {
         self.take_phase(Phase::Plan(source));
-        self.recovery = None;
+        self.take_phase(Phase::LastConfirm);
     }
 
     /// Returns the stage that would move keys now.

@@ -343,6 +343,18 @@ impl Model {
 
         self.is_backup_mistyped &=
             !plan.decisions.iter().any(|d| matches!(d, StartBackups | RenewBackups));
+        // The new rule may refresh what is overdue before the node is back.
+        if let Course::Crash(node) = course
+            && plan.decisions.contains(&StartRefreshRule)
+        {
+            for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
+                if version.most_allowed() > 0
+                    || version.has_recovery_order && version.committee.most_absences() > 0
+                {
+                    (version.holders, version.absentee) = (version.holders.without(node), None);
+                }
+            }
+        }
         self.unborn.extend(&plan.blocked);
         self.forget_fresh_files();
         // A file names no revoked client, so a plan may drop what those were left with.

@@ -278,12 +278,9 @@ impl Model {
             Repair => {
                 let mut damaged = self.damaged().peekable();
                 let node = self.node_to_repair();
-                let is_moved = |v: &Version| {
-                    v.replaced.count() > 0 || node.is_some_and(|n| v.committee.nodes.has(n))
-                };
                 damaged.peek().is_some()
                     && self.overdue().all(|(key, v)| {
-                        !is_moved(v) || self.can_move_overdue(key, v, v.committee.nodes)
+                        !v.is_damaged(node) || self.can_move_overdue(key, v, v.committee.nodes)
                     })
                     && damaged.all(|(name, _, v)| {
                         self.keys[&name].can_move()

@@ -168,6 +168,14 @@ impl Model {
             }
             Phase::FirstConfirm => Phase::LastConfirm,
             Phase::LastConfirm => {
+                // The refresh that ends an RSA key's recovery needs every member.
+                let ready = self.running().minus(self.halted());
+                let is_ready = |v: &Version| v.committee.nodes.is_within(v.holders.and(ready));
+                for key in self.keys.values_mut().filter(|key| key.scheme.is_rsa()) {
+                    if key.versions.iter().all(is_ready) {
+                        key.versions.iter_mut().for_each(|v| v.has_recovery_order = false);
+                    }
+                }
                 self.recovery = None;
                 return;
             }
@@ -346,7 +354,7 @@ impl Model {
             }
         }
         self.follow(|version| Some(version.terms()));
-        for key in self.keys.values_mut().filter(|key| !key.scheme.is_rsa()) {
+        for key in self.keys.values_mut() {
             key.versions.iter_mut().for_each(|version| version.has_recovery_order = true);
         }
         self.keys.values_mut().for_each(|key| key.may_resume = false);

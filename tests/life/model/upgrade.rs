@@ -56,6 +56,14 @@ impl Model {
             // Its plans fail once a schedule was removed, and each removes one for a single version.
             Plan(Decision::EndRotation(_)) => false,
             Plan(_) if self.has_ended_schedule || !self.due_schedules().is_empty() => false,
+            // Its command forgets a generated RSA key if a connection ends during the cooling-off.
+            Inbox(decision)
+                if self.is_dealt(decision)
+                    && self.must_wait(decision)
+                    && self.outdated.iter().any(|host| matches!(host, Host::Operator(_))) =>
+            {
+                false
+            }
             // It rotates a key that is scheduled for deletion.
             Forbidden(Decision::Rotate(name)) if self.keys.contains_key(&name) => false,
             Inbox(decision)
