@@ -1148,6 +1148,24 @@ fn a_forbidden_schedule_stays_behind_a_move() {
 }
 
 #[test]
+#[ignore = "long"]
+fn repair_refreshes_every_key_of_the_node() {
+    passes("repair-of-all");
+}
+
+#[test]
+#[ignore = "long"]
+fn rotated_rsa_key_claims_no_unsigned_schedule() {
+    passes("rsa-scheduled");
+}
+
+#[test]
+#[ignore = "long"]
+fn unrefreshed_rsa_key_keeps_the_recoverys_order() {
+    passes("rsa-unrefreshed");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());
@@ -1164,22 +1182,4 @@ fn passes(name: &str) {
 
 fn kept_steps() -> PathBuf {
     quorate_tests::repository().join("tests/life/steps")
-}
-
-#[test]
-#[ignore = "long"]
-fn repair_refreshes_every_key_of_the_node() {
-    passes("repair-of-all");
-}
-
-#[test]
-#[ignore = "long"]
-fn rotated_rsa_key_claims_no_unsigned_schedule() {
-    passes("rsa-scheduled");
-}
-
-#[test]
-#[ignore = "long"]
-fn unrefreshed_rsa_key_keeps_the_recoverys_order() {
-    passes("rsa-unrefreshed");
 }
