@@ -177,10 +177,10 @@ fn open_blocks(file: &[u8], keys: &[SecretBytes<32>], aads: &[Vec<u8>]) -> Vec<S
     plains.flat_map(|plain| plain.windows(32).map(key).collect::<Vec<_>>()).collect()
 }
 
-/// Without the zeros at the end: no key is there.
+/// Without most zeros at the end. A tag can end in some, but no key is among the others.
 fn trimmed(mut file: Vec<u8>) -> Vec<u8> {
     let end = file.iter().rposition(|b| *b != 0).map_or(0, |at| at + 1);
-    file.truncate(end);
+    file.truncate(end + SEAL_OVERHEAD);
     file
 }
 
