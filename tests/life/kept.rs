@@ -1166,6 +1166,12 @@ fn unrefreshed_rsa_key_keeps_the_recoverys_order() {
 }
 
 #[test]
+#[ignore = "long"]
+fn signers_refuse_although_one_is_not_asked() {
+    passes("unasked-signer");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

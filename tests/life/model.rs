@@ -405,6 +405,17 @@ impl Model {
         })
     }
 
+    /// Returns whether the missing members and those that no full set of signers includes could be a
+    /// quorum. Signers see that an approval is lacking only when they are asked together.
+    pub(crate) fn may_leave_quorum_unasked(&self, name: Name, version: &Version) -> bool {
+        let serving = self.serving(name, version).minus(version.unrepaired);
+        version.former.iter().chain([&version.committee]).any(|committee| {
+            let present = committee.nodes.and(serving).count();
+            let asked = present - present % committee.threshold;
+            committee.nodes.count() - asked >= committee.threshold
+        })
+    }
+
     /// Returns the keys with a version that this node has held, and that has left it or is destroyed.
     pub(crate) fn keys_gone_from(&self, node: Node) -> impl Iterator<Item = Name> {
         let is_gone = move |v: &Version| {

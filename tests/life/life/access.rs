@@ -120,7 +120,10 @@ impl Life {
                 match refusal {
                     Some(why) => {
                         ensure!(result.is_err(), Breach, "{user:?} is served in spite of {why:?}");
-                        let is_open = model.may_be_served_elsewhere(name, version);
+                        let is_open = model.may_be_served_elsewhere(name, version)
+                            || why == Refusal::Unapproved
+                                && model.may_leave_quorum_unasked(name, version)
+                                && shown(&result).contains("needs approval");
                         // A client that may not read a key keeps its pin of a lost one with the same name.
                         let has_old_pin = !recoveries.is_empty()
                             && matches!(result, Err(Error::WrongPurpose { .. }));
