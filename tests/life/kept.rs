@@ -1172,6 +1172,12 @@ fn signers_refuse_although_one_is_not_asked() {
 }
 
 #[test]
+#[ignore = "long"]
+fn schedules_of_three_versions_are_submitted_in_sequence() {
+    passes("three-schedules");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

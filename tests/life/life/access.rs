@@ -123,7 +123,8 @@ impl Life {
                         let is_open = model.may_be_served_elsewhere(name, version)
                             || why == Refusal::Unapproved
                                 && model.may_leave_quorum_unasked(name, version)
-                                && shown(&result).contains("needs approval");
+                                && matches!(&result, Err(Error::NoQuorum { missing, .. })
+                                    if missing.iter().any(|m| m.reason.contains("needs approval")));
                         // A client that may not read a key keeps its pin of a lost one with the same name.
                         let has_old_pin = !recoveries.is_empty()
                             && matches!(result, Err(Error::WrongPurpose { .. }));

@@ -235,13 +235,14 @@ impl Life {
         let ([first, second], folder) = (self.homes(Some(decision)), self.file("orders"));
         fs::create_dir(self.world.path(&folder))?;
         let option = if decision.is_roster() { "--roster-out" } else { "--order-out" };
-        self.world
-            .quorate(&first, &format!("{} {option} {folder}/out", self.command(decision)?))
-            .stays_open(&[0])?;
+        let line = format!("{} {option} {folder}/out", self.command(decision)?);
+        let report = self.world.quorate(&first, &line).stays_open(&[0])?.json();
         let written = fs::read_dir(self.world.path(&folder))?.flatten();
         let mut files: Vec<String> =
             written.map(|file| format!("{folder}/{}", file.file_name().display())).collect();
-        files.sort();
+        // A command that writes several files names their sequence.
+        let place = |file: &String| list(&report["files"]).position(|named| named == file);
+        files.sort_by_key(|file| (place(file), file.clone()));
         for file in &files {
             self.world
                 .quorate(&second, &self.on_file(decision, &format!("sign {file} --yes")))
