@@ -13,6 +13,8 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after which a page begins no further search, well below [`SEARCH_TIMEOUT`].
 pub(crate) const PAGE_SEARCH: Duration = Duration::from_secs(1);
+/// The time after which a page of keys ends, well below that for which a coordinator awaits it.
+pub(crate) const LIST_SLICE: Duration = Duration::from_millis(500);
 /// The time after which a pass over archived bundles returns to its caller.
 pub(crate) const ARCHIVE_SLICE: Duration = Duration::from_millis(500);
 /// The time in which the running uses of keys should be finished. Further ones wait in a fair order.

@@ -21,6 +21,7 @@ use crate::{
     orders,
     quarantine::{self, QuarantineStatus, life},
     records::{self, RecordError},
+    timing,
 };
 use quorate_rpc::{
     Fault, FaultKind,
@@ -83,13 +84,14 @@ pub(crate) fn ordered_version(local: &Local, name: &str) -> Option<u32> {
     Some(highest)
 }
 
-/// Returns a page of the visible keys by name. The page ends early if the summaries are large.
+/// Returns a page of the visible keys by name. It ends early if the summaries are large or slow.
 pub(crate) fn list_keys(
     local: &Local,
     page: &ListKeysRequest,
     is_visible: impl Fn(&KeyName) -> records::Read<bool>,
 ) -> Result<ListKeysResponse, Fault> {
     let failed = |e: RecordError| e.fault(local);
+    let end = local.now().steady + timing::LIST_SLICE;
     let size = match page.page_size {
         0 => 100,
         size => size.min(1000) as usize,
@@ -111,12 +113,12 @@ pub(crate) fn list_keys(
     }
     let mut has_more = names.len() > size;
     names.truncate(size);
-    // Now summarise these keys, until the page's bytes are used up.
+    // Now summarise these keys, until the page's bytes or its time are used up.
     let mut keys = Vec::with_capacity(names.len());
     let mut bytes = 0;
     let mut last = None;
     for name in &names {
-        if bytes >= LIST_BYTES {
+        if bytes >= LIST_BYTES || bytes >= MIN_LIST_BYTES && local.now().steady >= end {
             has_more = true;
             break;
         }
@@ -139,6 +141,8 @@ fn no_record() -> Fault {
 
 /// The size at which a page ends, far below the limit of a message.
 const LIST_BYTES: usize = 512 * 1024;
+/// The size up to which a late page goes on, about 100 plain keys. So a list keeps making progress.
+const MIN_LIST_BYTES: usize = 16 * 1024;
 
 /// Estimates the encoded size of a summary.
 fn weight(key: &KeySummary) -> usize {

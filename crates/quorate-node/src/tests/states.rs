@@ -554,6 +554,16 @@ fn a_hundred_thousand_keys_are_listed_in_pages() {
     }
     assert_eq!((listed.len(), pages), (KEYS, KEYS / 1000));
     assert!(listed.is_sorted_by(|a, b| a < b));
+
+    // A slow node sends a shorter page, before its reader gives up.
+    let slowly = |_: &_| {
+        world.clock.pass(1);
+        Ok(true)
+    };
+    let page = ListKeysRequest { page_size: 1000, after: "any".into() };
+    let page = views::list_keys(&core.local, &page, slowly).unwrap();
+    assert!((50..200).contains(&page.keys.len()), "{}", page.keys.len());
+    assert_eq!(page.next, listed[page.keys.len() - 1]);
 }
 
 #[test]
