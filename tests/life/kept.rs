@@ -1178,6 +1178,12 @@ fn schedules_of_three_versions_are_submitted_in_sequence() {
 }
 
 #[test]
+#[ignore = "long"]
+fn used_up_schedule_is_not_paused_after_a_rescue() {
+    passes("outsider-schedule");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

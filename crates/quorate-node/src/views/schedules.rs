@@ -213,12 +213,14 @@ fn stated(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Vec<Stated>> {
     let dates = state.map(|state| state.version_deletions()).unwrap_or_default();
     // A node outside the committee knows the orders, and may know no version.
     let ordered = orders.keys().next_back().map_or(0, |version| version.get());
-    let mut entries = Vec::new();
+    let (mut entries, mut is_member) = (Vec::new(), false);
     for version in (1..=created.max(ordered)).filter_map(KeyVersion::new) {
         if states::is_destroyed(store, name, version)? {
             continue;
         }
-        let epoch = records::epochs(store, name, version)?.in_force.map(|epoch| epoch.number);
+        let epochs = records::epochs(store, name, version)?;
+        let epoch = epochs.in_force.map(|epoch| epoch.number);
+        is_member |= epochs.in_force.is_some_and(|epoch| epochs.holds_active(epoch));
         if epoch.is_none() && is_due(dates.get(&version).copied()) {
             continue;
         }
@@ -236,7 +238,9 @@ fn stated(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Vec<Stated>> {
     }
     if let Some(signed) = rotation {
         let order = records::parse_order(&signed)?;
-        if let Some(stage) = rotation_stage(&order, created, now) {
+        // Outsiders go by the orders, since their word counts once all members are retired.
+        let newest = if is_member { created } else { created.max(ordered) };
+        if let Some(stage) = rotation_stage(&order, newest, now) {
             entries.push(Stated { version: 0, order: Some(((signed, order), stage)) });
         }
     }
