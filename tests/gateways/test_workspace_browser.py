@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import html
 import json
-import os
 import re
 import threading
 from collections.abc import Iterator
@@ -15,23 +14,12 @@ from typing import Any
 
 import pytest
 
+from browser import FLAGS, chromium
 from harness import BIN, Cluster, Launcher, eventually, free_port, program, run
 from workspace_client import KEY, KeyService
 
 pytestmark = pytest.mark.large
 
-FLAGS = [
-    "--headless",
-    "--disable-gpu",
-    "--disable-dev-shm-usage",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--no-proxy-server",
-    # No name resolves, so neither the page nor the browser can leave this machine.
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-    # Chromium does not start its sandbox as root, which is the user in containers.
-    *(["--no-sandbox"] if os.getuid() == 0 else []),
-]
 PAGE = """<!doctype html><pre></pre><script type="module">
 const { address, wrap, unwrap } = await (await fetch("calls")).json();
 const call = (name, body, type = "application/json") =>
@@ -100,6 +88,11 @@ def test_console_shows_a_reason_as_text(cluster: Cluster, launch: Launcher) -> N
     command = (BIN / "quorate", "--home", cluster.path / "operator-1", "console", f"--port={port}")
     console = launch.server(*command, endpoint=port)
     url = eventually(lambda: re.findall(r"http://\S+", console.log())[0])
-    page = eventually(lambda: "workspace.reason" in (page := render(url, launch.path)) and page)
+    with chromium(launch.path) as browser:
+        browser.open(url)
+        browser.wait_for("main", "All nodes serve")
+        browser.go("uses")
+        browser.wait_for("main", "workspace.reason")
+        page = browser.evaluate("document.body.innerHTML")
     assert html.escape(MARKUP, quote=False) in page
     assert "<img src=x" not in page and "\u202e" not in page
