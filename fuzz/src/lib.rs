@@ -23,7 +23,7 @@ mod disk;
 mod rig;
 
 use quorate_audit::{Chain, Frame};
-use quorate_ceremony::{Request, SecretKind, Secrets, StepKind};
+use quorate_ceremony::{Request, SecretKind, Secrets, StepKind, receiving_seed, split_share};
 use quorate_crypto::{
     EncodedPoint, PublicKey, SecretBytes, ShareIndex, Threshold,
     answer::{OpeningSession, ReplyKey},
@@ -94,7 +94,16 @@ pub fn stored_secret(data: &[u8]) {
     let kind = SecretKind::ALL[usize::from(*kind) % SecretKind::ALL.len()];
     let mut secrets = Secrets::default();
     let taken = secrets.set(kind, bytes).is_ok();
-    assert_eq!(secrets.get(kind).as_ref().map(|b| &b[..]), taken.then_some(bytes));
+    // A seed or a layer's secret may follow the scalar, and is kept elsewhere.
+    let length = match kind {
+        SecretKind::CeremonyKey if receiving_seed(bytes).is_some() => 32,
+        SecretKind::Share => {
+            let layer = split_share(bytes).and_then(|(_, layer)| layer);
+            bytes.len() - layer.map_or(0, |layer| layer.to_stored().len())
+        }
+        _ => bytes.len(),
+    };
+    assert_eq!(secrets.get(kind).as_ref().map(|b| &b[..]), taken.then_some(&bytes[..length]));
 }
 
 /// The head of a request: its client is the one that was claimed before anything was parsed.
