@@ -1,6 +1,6 @@
 //! A posting in an audit log: its body in parts, directly followed by the entry with its hash.
 //!
-//! The parts travel in [`Event::Vouched`], whose bytes earlier releases pass over.
+//! The parts travel in `Event::Vouched`, whose bytes earlier releases pass over.
 
 use crate::sheet::Stored;
 use quorate_types::{

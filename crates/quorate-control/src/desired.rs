@@ -1,7 +1,7 @@
 //! The desired state: what a cluster's file asks for, with every name resolved.
 //!
 //! [`File::parse`] reads the text, [`Desired::resolve`] gives it its meaning in a cluster, and
-//! [`export`] writes the file that states a snapshot.
+//! `export` writes the file that states a snapshot.
 
 mod export;
 mod file;
