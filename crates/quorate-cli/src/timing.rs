@@ -54,9 +54,8 @@ pub(crate) const LOCAL_START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval of the checks during that wait. It is short because the user is waiting too.
 pub(crate) const LOCAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Limit for a request of `demo` to reach the lying node. The coordinator avoids a node for a while
-/// if it was slow to come back.
-pub(crate) const DEMO_LIAR_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limit for a request of `demo` to reach the lying node, which has just restarted.
+pub(crate) const DEMO_LIAR_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Deadline of the forged request in `demo`. Running nodes refuse it at once, so this only bounds
 /// the wait for a node that is switched off.

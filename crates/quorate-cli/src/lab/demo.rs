@@ -7,7 +7,7 @@ mod owner;
 mod story;
 
 use self::{
-    evil::{EvilCoordinator, Liar, forged_request},
+    evil::{EvilCoordinator, Liar, Trick, forged_request},
     story::Story,
 };
 use super::{local::LocalCluster, new_key};
@@ -250,11 +250,14 @@ impl Stage {
             "Two come back, and node-{LIAR} is taken over: it answers with wrong partials."
         ));
         self.story.work("decrypting until the liar is asked …");
-        let client = self.client()?;
+        // The coordinator prefers the three fastest nodes, and might never ask the liar.
+        let home = Home::open(self.cluster.home("client")).map_err(Error::from)?;
+        let steered = Arc::new(EvilCoordinator::new(&home, Trick::PassOver(1))?);
+        let client = Client::builder().opened_home(home).transport(steered).build()?;
         let secret = key.encrypt(b"a secret", &context()?)?;
         let mut caught = None;
         let begun = Instant::now();
-        // A request goes to three of the four running nodes, so it may miss the liar.
+        // The first call to a restarted node may fail, and then the liar has said nothing.
         while begun.elapsed() < timing::DEMO_LIAR_TIMEOUT {
             let (plain, report) = client.decrypt_with_report(&secret, &context()?).await?;
             if plain.as_slice() != b"a secret" {
@@ -280,7 +283,7 @@ impl Stage {
             "The coordinator is taken over: it offers its own public key, and forges a request.",
         );
         let home = Home::open(self.cluster.home("client")).map_err(Error::from)?;
-        let evil = EvilCoordinator::new(&home)?;
+        let evil = EvilCoordinator::new(&home, Trick::SwapKey)?;
         // A client without a home has no pins, so only the certificates can expose the swap.
         let client = Client::builder()
             .identity(home.identity(None).map_err(Error::from)?)

@@ -32,28 +32,40 @@ impl Evaluator for Liar {
     }
 }
 
-/// A coordinator that replaces the public key in an otherwise genuine record.
-pub(super) struct EvilCoordinator(CoordinatorTransport);
+/// What a dishonest coordinator changes.
+#[derive(Clone, Copy)]
+pub(super) enum Trick {
+    /// It replaces the public key in an otherwise genuine record.
+    SwapKey,
+    /// It leaves this node out, until the client itself says whom to ask.
+    PassOver(u16),
+}
+
+/// The real coordinator, with one trick.
+pub(super) struct EvilCoordinator {
+    real: CoordinatorTransport,
+    trick: Trick,
+}
 
 impl EvilCoordinator {
-    pub(super) fn new(home: &Home) -> Result<Self, Failure> {
+    pub(super) fn new(home: &Home, trick: Trick) -> Result<Self, Failure> {
         let identity = home.identity(None).map_err(Error::from)?;
-        let real = CoordinatorTransport::all(&identity, home.cluster().roster(), &[])?;
-        let first = real
+        let all = CoordinatorTransport::all(&identity, home.cluster().roster(), &[])?;
+        let real = all
             .into_iter()
             .next()
             .ok_or_else(|| Failure::new("the roster names no coordinator"))?;
-        Ok(Self(first))
+        Ok(Self { real, trick })
     }
 }
 
 impl Transport for EvilCoordinator {
     fn party(&self) -> String {
-        self.0.party()
+        self.real.party()
     }
 
     fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.0.rosters(deadline)
+        self.real.rosters(deadline)
     }
 
     fn seal_part(
@@ -62,7 +74,7 @@ impl Transport for EvilCoordinator {
         known: Seal,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
-        self.0.seal_part(request, known, deadline)
+        self.real.seal_part(request, known, deadline)
     }
 
     fn key(
@@ -73,7 +85,8 @@ impl Transport for EvilCoordinator {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
         Box::pin(async move {
-            let records = self.0.key(name, version, fresh, deadline).await?;
+            let records = self.real.key(name, version, fresh, deadline).await?;
+            let Trick::SwapKey = self.trick else { return Ok(records) };
             let false_key = encode_point(&SecretScalar::random(&mut rand::rng()).public());
             let swap = |records: &Records| {
                 let mut record = KeyRecord::from_bytes(&records.birth).ok()?;
@@ -87,10 +100,13 @@ impl Transport for EvilCoordinator {
 
     fn evaluate(
         &self,
-        question: Question,
+        mut question: Question,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Replies, Fault>> {
-        self.0.evaluate(question, deadline)
+        if let (Trick::PassOver(index), true) = (self.trick, question.avoid.is_empty()) {
+            question.avoid.extend(question.committee.iter().filter(|node| node.get() == index));
+        }
+        self.real.evaluate(question, deadline)
     }
 }
 
