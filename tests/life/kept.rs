@@ -1184,6 +1184,18 @@ fn used_up_schedule_is_not_paused_after_a_rescue() {
 }
 
 #[test]
+#[ignore = "long"]
+fn operators_undo_a_join_that_a_new_node_took() {
+    passes("lone-join-vetoed");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_roster_overtakes_the_replacement_of_a_dead_node() {
+    passes("overtaken-replacement");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

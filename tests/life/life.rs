@@ -169,6 +169,9 @@ impl Life {
             // Coordinators learn the rule, and then refresh what is overdue.
             [6, 6].into_iter().for_each(|seconds| self.world.pass(seconds));
         }
+        if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {
+            self.call_off_replacement(node)?;
+        }
         self.follow_group_order();
         if self.model.rosters > before.rosters {
             self.give_newcomer_peers()?;
@@ -179,9 +182,6 @@ impl Life {
             .overdue_schedules()
             .into_iter()
             .try_for_each(|name| self.follow_schedule(name))?;
-        if let Some(node) = before.dead_node().filter(|_| self.model.dead_node().is_none()) {
-            self.call_off_replacement(node)?;
-        }
         if !step.is_edit() {
             self.tend_gateway()?;
             self.check_after(step, &before)?;

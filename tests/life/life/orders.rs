@@ -12,6 +12,7 @@ use crate::{
 };
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 
+const TOO_LATE: i32 = 1;
 pub(super) const UNPROVEN: i32 = 4;
 pub(super) const WAITS: i32 = 8;
 
@@ -303,7 +304,16 @@ impl Life {
     }
 
     pub(super) fn veto_orders(&self, decision: Decision) -> Result {
-        self.veto_id(&self.id_of(decision))?;
+        let id = self.id_of(decision);
+        // A new node can take a join at once. The veto then is too late, and operators undo the join.
+        if let Join(party) = decision
+            && self.is_partly_applied(&id)?
+        {
+            self.send_veto(&id).exits(&[TOO_LATE])?;
+            let undone = self.order(&self.command(Leave(party))?)?;
+            return undone.exits(self.done(Leave(party))).map(drop);
+        }
+        self.veto_id(&id)?;
         // The last release leaves the schedule's order of a move waiting.
         if matches!(decision, Drain(..))
             || matches!(decision, Move(..)) && self.model.is_earlier_release
@@ -331,12 +341,24 @@ impl Life {
         self.expected.push(("veto", None));
     }
 
+    /// Returns whether some nodes have applied an order that waits at others.
+    fn is_partly_applied(&self, id: &str) -> Result<bool> {
+        let waiting = self.read("order waiting --all")?;
+        let order = list(&waiting["orders"]).filter(|order| text(&order["order"]).starts_with(id));
+        let stages: Vec<_> = order
+            .flat_map(|order| list(&order["nodes"]))
+            .map(|node| text(&node["stage"]))
+            .collect();
+        Ok(stages.contains(&"applied") && stages.contains(&"waits"))
+    }
+
     pub(super) fn veto_id(&self, id: &str) -> Result {
+        self.send_veto(id).exits(self.done_by_all()).map(drop)
+    }
+
+    fn send_veto(&self, id: &str) -> Ran {
         let home = format!("operator-{}", self.model.operators[2]);
-        self.world
-            .quorate(&home, &format!("order veto {id} --reason unasked"))
-            .exits(self.done_by_all())
-            .map(drop)
+        self.world.quorate(&home, &format!("order veto {id} --reason unasked"))
     }
 
     pub(super) fn id_of(&self, decision: Decision) -> String {
