@@ -1196,6 +1196,12 @@ fn a_roster_overtakes_the_replacement_of_a_dead_node() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_blocked_key_is_created_while_an_order_waits() {
+    passes("blocked-key-beside-wait");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -105,7 +105,15 @@ impl Life {
         self.model.take_plan(&plan, course);
         self.follow_group_order();
         if !is_proven && self.start_provers(&plan)? {
-            if !plan.blocked.is_empty() && self.model.is_possible(Step::Apply(Course::Smooth)) {
+            let again = Step::Apply(Course::Smooth);
+            // The blocked key may have to wait, which the model foresees only if nothing else does.
+            if !plan.blocked.is_empty()
+                && !self.model.is_possible(again)
+                && self.model.is_possible(Step::Wait)
+            {
+                self.act(Step::Wait)?;
+            }
+            if !plan.blocked.is_empty() && self.model.is_possible(again) {
                 return self.apply(Course::Smooth);
             }
             self.check_finished(self.apply_again())?;
