@@ -1202,6 +1202,12 @@ fn a_blocked_key_is_created_while_an_order_waits() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_feed_of_the_last_release_follows_a_recovery() {
+    passes("feed-of-earlier-release");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -59,7 +59,9 @@ impl OrderCursor {
     /// would skip, as after a recovery, the reader starts over.
     fn follow(&mut self, cluster: &Cluster) {
         let newest = cluster.roster();
-        if let Some((known, _)) = cluster.roster_at(self.roster)
+        // Positions that an earlier release has stored can be as old as the first roster.
+        let version = if self.positions.is_empty() { self.roster } else { self.roster.max(1) };
+        if let Some((known, _)) = cluster.roster_at(version)
             && known.nodes.iter().all(|node| newest.node_by_identity(&node.identity).is_none())
         {
             self.positions = newest.nodes.iter().map(|node| (node.index.get().into(), 0)).collect();
