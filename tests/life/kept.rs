@@ -1208,6 +1208,18 @@ fn a_feed_of_the_last_release_follows_a_recovery() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_version_that_a_restore_left_out_meets_an_outage() {
+    passes("left-out-version-in-outage");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_restore_brings_back_only_a_version_that_awaits_deletion() {
+    passes("last-version-doomed");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

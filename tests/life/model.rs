@@ -211,6 +211,8 @@ pub(crate) struct Version {
     in_former_homes: Nodes,
     /// Nothing keeps the nodes from destroying it at its date.
     pub(crate) is_gone_when_due: bool,
+    /// A recovery has left it out, so no node has its record.
+    pub(crate) is_left_out: bool,
     /// The replaced members whose successors may have got nothing, since it was due to be destroyed.
     unrepaired: Nodes,
     /// The date that its deletion had before a recovery. Later plans go by that.
@@ -398,6 +400,10 @@ impl Model {
 
     /// Returns whether the missing members could be a quorum, so that the others' refusal is an outage.
     pub(crate) fn may_be_served_elsewhere(&self, name: Name, version: &Version) -> bool {
+        // Two offline nodes could hold a version that the others do not know.
+        if version.is_left_out && self.away.count() > 1 {
+            return true;
+        }
         // A client that may not read the key still knows an earlier committee.
         version.former.iter().chain([&version.committee]).any(|committee| {
             let serving = self.serving(name, version).minus(version.unrepaired);

@@ -106,7 +106,23 @@ impl Life {
         }
         self.model.foresee(Step::Recovery(Phase::LastConfirm));
         self.follow_sealed_gains()?;
-        self.resolve_doubts()
+        self.resolve_doubts()?;
+        self.keep_last_versions()
+    }
+
+    /// A restore can lose a version, and still know that its predecessor was to be deleted. As the plan
+    /// advises, operators cancel that.
+    fn keep_last_versions(&mut self) -> Result {
+        let doomed = self.model.keys.iter().filter(|(_, key)| key.newest().deletion.is_some());
+        for name in Vec::from_iter(doomed.map(|(name, _)| *name)) {
+            for command in ["cancel-deletion", "enable"] {
+                let ran = self.order(&format!("key {command} {name} --version 1"))?;
+                ran.exits(self.done(Decision::Enable(name)))?;
+            }
+            let version = &mut self.model.keys.get_mut(&name).expect("it is listed").versions[0];
+            (version.deletion, version.first_due) = (None, None);
+        }
+        Ok(())
     }
 
     /// Takes from the reports which of the gains that a roster has sealed since the backup are back.

@@ -173,9 +173,15 @@ impl Life {
         for (name, key) in &mut self.model.keys {
             let first = &mut key.versions[0];
             if first.deletion.is_some_and(|date| date <= now) && is_saved(*name, first.number) {
-                (first.deletion, first.is_gone_when_due) = (Some(now + WEEK), false);
+                first.deletion = Some(now + WEEK);
+                (first.is_gone_when_due, first.is_left_out) = (false, false);
             }
         }
+        // A key is gone if only a destroyed version is older than the backup.
+        let emptied =
+            self.model.keys.iter().filter(|(_, key)| self.model.is_past(key.newest().deletion));
+        let emptied = Vec::from_iter(emptied.map(|(name, _)| *name));
+        self.model.void(|name, _| emptied.contains(&name));
         for (name, number, _) in self.model.living() {
             ensure!(
                 is_saved(name, number),

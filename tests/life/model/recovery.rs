@@ -349,6 +349,7 @@ impl Model {
             (key.is_overruled, key.may_skip_numbers, key.is_deletion_agreed) = (true, true, false);
             key.versions[0].is_gone_when_due =
                 key.versions[0].deletion.is_some_and(|date| date <= self.now);
+            key.versions[0].is_left_out = key.versions[0].is_gone_when_due;
             if let Some(date) = key.versions[0].deletion.as_mut().filter(|date| self.now < **date) {
                 *date = self.now + WEEK;
             }
@@ -367,7 +368,7 @@ impl Model {
         for (name, key) in &mut self.keys {
             if is_void(*name, &key.versions[0]) {
                 (key.versions[0].deletion, key.has_lost_version) = (Some(self.now), true);
-                key.versions[0].is_gone_when_due = true;
+                (key.versions[0].is_gone_when_due, key.versions[0].is_left_out) = (true, true);
             }
         }
         self.end_orphaned_rules();

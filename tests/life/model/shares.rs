@@ -31,6 +31,7 @@ impl Model {
             unrepaired: Nodes::default(),
             first_due: None,
             is_gone_when_due: false,
+            is_left_out: false,
             former: Vec::new(),
             stragglers: Nodes::default(),
             alternatives: Vec::new(),
