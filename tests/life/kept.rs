@@ -1220,6 +1220,12 @@ fn a_restore_brings_back_only_a_version_that_awaits_deletion() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_halt_holds_up_the_schedule_of_a_disabled_key() {
+    passes("halted-schedule-of-disabled-key");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

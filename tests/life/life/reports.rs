@@ -442,8 +442,9 @@ impl Life {
         };
         if key.deletion.is_none() && !self.eventually(has_rotated)? {
             self.eventually(|life| {
-                let findings = life.read("cluster status")?["findings"].to_string();
-                let is_shown = findings.contains(&name.to_string())
+                let findings = life.read("cluster status")?["findings"].take();
+                let is_shown = findings.to_string().contains(&name.to_string())
+                    || list(&findings).any(|finding| finding["code"] == "schedule_overdue")
                     || key.has_former_schedule
                     || life.model.is_earlier_release;
                 ensure!(is_shown, Status, "the schedule of {name} has not run: {findings}");

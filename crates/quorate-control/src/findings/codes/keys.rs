@@ -119,7 +119,8 @@ codes! {
             => Manual("give them again: `quorate share schedule --ended`");
         SCHEDULE_OVERDUE "schedule_overdue" Warning Transient
             "{name} holds up an overdue refresh or rotation"
-            => Manual("check that it runs and its clock is right; the coordinator's log names the key");
+            => Manual("check that it runs and its clock is right; it also refuses during a freeze, \
+                even of another node; the coordinator's log names the key and the reason");
         ROTATION_REFUSED "rotation_refused" Warning Lasting
             "the schedule of versions of {keys} has a committee that nodes refuse under the \
              {rule} rule" => RENEW_ROTATION;
