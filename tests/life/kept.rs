@@ -1226,6 +1226,12 @@ fn a_halt_holds_up_the_schedule_of_a_disabled_key() {
 }
 
 #[test]
+#[ignore = "long"]
+fn an_overdue_version_of_a_doomed_key_holds_up_a_roster() {
+    passes("overdue-version-of-doomed-key");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -373,6 +373,11 @@ impl Model {
         date.is_some_and(|date| date <= self.now)
     }
 
+    /// Returns whether a version is due to be destroyed, by its own date or by that of its key.
+    fn is_due(&self, key: &Key, version: &Version) -> bool {
+        self.is_past(key.deletion) || self.is_past(version.deletion)
+    }
+
     /// Returns the versions that are not due to be destroyed, with their keys and numbers.
     pub(crate) fn living(&self) -> impl Iterator<Item = (Name, u32, &Version)> {
         let keys = self.keys.iter().filter(|(_, key)| !self.is_past(key.deletion));

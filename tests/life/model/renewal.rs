@@ -306,10 +306,8 @@ impl Model {
     /// turn, up to the first that cannot.
     pub(crate) fn movable(&self) -> impl Iterator<Item = (Name, &Version)> {
         self.keys.iter().filter(|(_, key)| key.is_move_ordered).flat_map(|(name, key)| {
-            let open = key
-                .versions
-                .iter()
-                .filter(|v| v.replaced.count() > 0 && !self.is_past(key.deletion.or(v.deletion)));
+            let open =
+                key.versions.iter().filter(|v| v.replaced.count() > 0 && !self.is_due(key, v));
             open.take_while(|v| self.can_follow(key, v)).map(|version| (*name, version))
         })
     }
@@ -343,8 +341,7 @@ impl Model {
     pub(crate) fn may_keep_old_shares(&self) -> bool {
         self.keys.values().any(|key| {
             key.versions.iter().any(|v| {
-                let is_overdue =
-                    !key.is_deletion_agreed && self.is_past(key.deletion.or(v.deletion));
+                let is_overdue = !key.is_deletion_agreed && self.is_due(key, v);
                 is_overdue && v.replaced.count() > 0
                     || v.stragglers.and(self.nodes).minus(v.holders).count() > 0
             })

@@ -197,8 +197,7 @@ impl Model {
     pub(crate) fn may_doubt_deletion(&self) -> bool {
         self.keys.values().filter(|key| !key.is_deletion_agreed).any(|key| {
             key.versions.iter().any(|version| {
-                self.is_past(key.deletion.or(version.deletion))
-                    && version.committee.nodes.and(self.away).count() > 0
+                self.is_due(key, version) && version.committee.nodes.and(self.away).count() > 0
             })
         })
     }
