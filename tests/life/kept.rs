@@ -1232,6 +1232,12 @@ fn an_overdue_version_of_a_doomed_key_holds_up_a_roster() {
 }
 
 #[test]
+#[ignore = "long"]
+fn paused_backups_are_renewed_at_a_new_node() {
+    passes("backups-renewed-at-newcomer");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -136,7 +136,19 @@ impl Life {
     }
 
     pub(super) fn approve(&self, home: &str, id: &str) -> Ran {
-        self.world.quorate(home, &self.approval(id))
+        self.submit_to_all(home, &self.approval(id))
+    }
+
+    /// A node that has joined while backups were paused takes their renewal on its peers' word, a
+    /// moment after them. As the command advises, the operator runs it again.
+    pub(super) fn submit_to_all(&self, home: &str, line: &str) -> Ran {
+        let ran = self.world.quorate(home, line);
+        let signs = ["is NOT in effect at every node", "a cooling-off time applies"];
+        if ran.code != UNPROVEN || !signs.iter().all(|sign| ran.stderr.contains(sign)) {
+            return ran;
+        }
+        [6, 31].into_iter().for_each(|seconds| self.world.pass(seconds));
+        self.world.quorate(home, line)
     }
 
     pub(super) fn approval(&self, id: &str) -> String {
@@ -270,7 +282,7 @@ impl Life {
                 &first,
                 &format!("key import {name} --from secret --scalar --yes --order {file}"),
             ),
-            _ => self.world.quorate(&second, &self.on_file(decision, &format!("submit {file}"))),
+            _ => self.submit_to_all(&second, &self.on_file(decision, &format!("submit {file}"))),
         };
         ensure!(!files.is_empty(), Command, "{decision:?} has no file");
         let ran = submit(&files[0]);
