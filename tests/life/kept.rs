@@ -1238,6 +1238,12 @@ fn paused_backups_are_renewed_at_a_new_node() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_newcomer_of_a_cluster_without_keys_needs_a_majority() {
+    passes("newcomer-without-keys");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

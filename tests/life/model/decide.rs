@@ -13,6 +13,7 @@ impl Model {
     /// Takes a decision that has all its signatures, and has reached the nodes.
     pub(crate) fn decide(&mut self, decision: Decision, is_holders: bool) {
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
+        self.has_had_cooling |= matches!(decision, CoolOff(_));
         self.is_group_mandated |= matches!(decision, GiveMandate(_));
         if let RenewNode(node) = decision {
             self.copied = self.copied.without(node);

@@ -138,7 +138,9 @@ impl Model {
 
     /// Returns whether a node that has just joined may have too few peers to learn which waits have passed.
     pub(crate) fn may_strand_newcomer(&self) -> bool {
-        let needs_four = self.has_owner && self.nodes.count() > 5
+        // Without any key, a majority of the roster takes the place of the threshold.
+        let needs_majority = self.has_had_cooling && self.keys.is_empty();
+        let needs_four = (self.has_owner || needs_majority) && self.nodes.count() > 5
             || !self.cooling.is_empty() && self.most_peers_needed() > 3;
         needs_four && self.running().count() <= 4
     }
