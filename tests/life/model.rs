@@ -112,6 +112,7 @@ pub(crate) struct Model {
     pub(crate) mandate: Option<Mandate>,
     /// Operators have given a mandate, even one that waits or has ended.
     has_had_mandate: bool,
+    /// Operators have set a cooling-off, even one that has ended.
     has_had_cooling: bool,
     /// A mandate that names the group is on the board: one in force, or one that waits or was vetoed.
     is_group_mandated: bool,

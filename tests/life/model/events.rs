@@ -133,14 +133,20 @@ impl Model {
         let versions = self.keys.values().flat_map(|key| &key.versions);
         let committees =
             versions.flat_map(|v| v.former.iter().chain(&v.ordered).chain([&v.committee]));
-        committees.map(|c| c.threshold).fold(if self.unborn.is_empty() { 0 } else { 4 }, usize::max)
+        let least = if self.unborn.is_empty() && !self.needs_majority_of_six() { 0 } else { 4 };
+        committees.map(|c| c.threshold).fold(least, usize::max)
+    }
+
+    /// Without any key, a majority of the roster has to attest that a wait has passed.
+    fn needs_majority_of_six(&self) -> bool {
+        let grows = self.waiting.iter().any(|w| matches!(w.decision, Decision::AddNode(_)));
+        self.has_had_cooling && self.keys.is_empty() && self.nodes.count() + usize::from(grows) > 5
     }
 
     /// Returns whether a node that has just joined may have too few peers to learn which waits have passed.
     pub(crate) fn may_strand_newcomer(&self) -> bool {
-        // Without any key, a majority of the roster takes the place of the threshold.
-        let needs_majority = self.has_had_cooling && self.keys.is_empty();
-        let needs_four = (self.has_owner || needs_majority) && self.nodes.count() > 5
+        let needs_four = self.has_owner && self.nodes.count() > 5
+            || self.needs_majority_of_six()
             || !self.cooling.is_empty() && self.most_peers_needed() > 3;
         needs_four && self.running().count() <= 4
     }
@@ -196,13 +202,13 @@ impl Model {
         }
         // Coordinators submit the orders before an operator submits a roster.
         self.waiting.sort_by_key(|waiting| waiting.decision.is_roster());
+        let (peers, needed) = (self.running(), self.most_peers_needed());
         let (staged, due) = self.waiting.iter().partition(|waiting| self.is_staged(waiting));
         self.waiting = staged;
         self.note_late_nodes();
         let has_few_peers = !self.cooling.is_empty() && self.running().count() < 4;
         // The identity that a roster retires attests nothing under that roster.
         let staged = self.renewal.filter(|_| !self.waiting.is_empty());
-        let (peers, needed) = (self.running(), self.most_peers_needed());
         let loses_peer = staged.is_some_and(|renewal| peers.without(renewal.node).count() < needed);
         if loses_peer || (has_few_peers || !self.waiting.is_empty()) && needed > 3 {
             self.behind = self.behind.iter().chain(self.away.iter()).collect();
