@@ -443,8 +443,10 @@ impl Life {
         if key.deletion.is_none() && !self.eventually(has_rotated)? {
             self.eventually(|life| {
                 let findings = life.read("cluster status")?["findings"].take();
+                // Findings leave disabled keys out, and name only the node that holds a schedule up.
+                let is_overdue = list(&findings).any(|found| found["code"] == "schedule_overdue");
                 let is_shown = findings.to_string().contains(&name.to_string())
-                    || list(&findings).any(|finding| finding["code"] == "schedule_overdue")
+                    || key.is_disabled && is_overdue
                     || key.has_former_schedule
                     || life.model.is_earlier_release;
                 ensure!(is_shown, Status, "the schedule of {name} has not run: {findings}");
