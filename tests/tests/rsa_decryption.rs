@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::{
-    ecdsa::{fails, is_installed, patient_client, run},
+    ecdsa::{fails, is_installed, patient_client, run, shell},
     rsa_signing::refusals,
 };
 use quorate_client::{
@@ -14,7 +14,7 @@ use quorate_rpc::{
     DialOptions, Dialer,
     v1::{ReadHistoryRequest, history_client::HistoryClient},
 };
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, Defect, Tap, ok, stderr};
 use quorate_types::{
     Format, NodeIndex, Operation, RefusalReason,
     rsa_signing::{OaepItem, RsaItem},
@@ -131,4 +131,11 @@ fn one_modulus_never_has_both_purposes() {
         taken,
     );
     run(&cluster, "echo a | client sign --key signer --out sig");
+
+    let tap = Tap::before(&cluster, &["operator-1"]);
+    tap.set_defect(Defect::Keep("ListKeys"));
+    let unchecked =
+        shell(&cluster, &format!("{import} late --purpose decrypt --order-out late.order"));
+    assert!(!unchecked.status.success(), "an order is written although no key could be compared");
+    assert!(stderr(&unchecked).contains("the tap keeps"), "{}", stderr(&unchecked));
 }

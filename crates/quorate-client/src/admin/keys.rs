@@ -135,10 +135,11 @@ impl Admin<'_> {
     }
 
     /// Refuses to import an RSA key that the cluster has for the other purpose, since the order would
-    /// leave an unfinished key. Where the keys cannot be read, nodes refuse it. Not a stable interface.
+    /// leave an unfinished key. Nodes check only the import orders that they list, and a recovery can
+    /// leave those behind. Not a stable interface.
     ///
     /// # Errors
-    /// [`AdminError::Invalid`].
+    /// [`AdminError::Invalid`]; [`AdminError::Call`] if the keys cannot be read.
     #[doc(hidden)]
     pub async fn refuse_twin(&self, action: &Action) -> Result<(), AdminError> {
         let Action::ImportKey(ImportKey { create, .. }) = action else { return Ok(()) };
@@ -150,19 +151,18 @@ impl Admin<'_> {
                 && key.purpose != create.purpose.as_str()
                 && !key.is_destroyed()
         };
-        for key in self.operator.keys().await.unwrap_or_default().into_iter().filter(is_suspect) {
+        for key in self.operator.keys().await?.into_iter().filter(is_suspect) {
             let Ok(name) = KeyName::new(key.name.as_str()) else { continue };
             for version in (1..=key.version).filter_map(KeyVersion::new) {
-                if let Ok(other) = self.operator.version_in_force(&name, version).await
-                    && create.is_twin_of(other.ordered())
-                    && !self
-                        .operator
-                        .client()
-                        .destroyed_versions(&key.name)
-                        .await?
-                        .contains(&version)
-                {
-                    return Err(AdminError::Invalid(other.ordered().modulus_is_taken()));
+                let objection = match self.operator.version_in_force(&name, version).await {
+                    Ok(other) if create.is_twin_of(other.ordered()) => {
+                        AdminError::Invalid(other.ordered().modulus_is_taken())
+                    }
+                    Err(error) if !error.is_key_unseen() => error.into(),
+                    _ => continue,
+                };
+                if !self.operator.client().destroyed_versions(&key.name).await?.contains(&version) {
+                    return Err(objection);
                 }
             }
         }
