@@ -51,6 +51,8 @@ pub enum Defect {
     Replay(&'static str),
     /// Passes the nodes' lists of postings, and fails the calls that fetch them.
     NoPostings,
+    /// Passes postings on, and answers the calls for their lists with something else.
+    NoLists,
     /// Passes all calls, and records the answers.
     Record,
     /// Answers the methods that begin so, as in `Board/Call`, with the first recorded answer to the
@@ -230,18 +232,25 @@ struct Relay {
 
 type Answers = HashMap<&'static str, Vec<Response<Body>>>;
 
-struct ListsOnly(Channel);
+struct FaultyBoard(Channel, Defect);
 
 #[tonic::async_trait]
-impl Board for ListsOnly {
+impl Board for FaultyBoard {
     async fn call(
         &self,
         request: tonic::Request<BoardRequest>,
     ) -> Result<tonic::Response<BoardResponse>, Status> {
-        if matches!(Call::from_bytes(&request.get_ref().call), Ok(Call::Fetch(..))) {
-            return Err(Status::unavailable("the connection broke"));
+        let mut request = request.into_inner();
+        match (self.1, Call::from_bytes(&request.call)) {
+            (Defect::NoPostings, Ok(Call::Fetch(..))) => {
+                return Err(Status::unavailable("the connection broke"));
+            }
+            (Defect::NoLists, Ok(Call::List(query))) => {
+                request.call = Call::Fetch(query, Vec::new()).to_bytes();
+            }
+            _ => {}
         }
-        BoardClient::new(self.0.clone()).call(request.into_inner()).await
+        BoardClient::new(self.0.clone()).call(request).await
     }
 }
 
@@ -285,8 +294,8 @@ impl Relay {
         let broken = |error: tonic::transport::Error| Status::unavailable(error.to_string());
         poll_fn(|cx| channel.poll_ready(cx)).await.map_err(broken)?;
         let defect = self.script.borrow().defect;
-        if matches!(defect, Defect::NoPostings) && service == "Board" {
-            let Ok(response) = BoardServer::new(ListsOnly(channel)).call(request).await;
+        if matches!(defect, Defect::NoPostings | Defect::NoLists) && service == "Board" {
+            let Ok(response) = BoardServer::new(FaultyBoard(channel, defect)).call(request).await;
             return Ok(response);
         }
         if matches!(defect, Defect::Record | Defect::Outdated(_)) {

@@ -140,7 +140,8 @@ impl Admin<'_> {
         groups: &[&str],
     ) -> Result<Order, AdminError> {
         let current = self.operator.current(&Revised::Access(key.clone())).await?;
-        self.change_access(current, |access| withdraw(access, clients, groups)).await
+        let forks = current.served_by_forks();
+        self.change_access(current, |access| withdraw(access, &forks, clients, groups)).await
     }
 
     async fn change_access(
@@ -267,12 +268,13 @@ impl Admin<'_> {
     }
 }
 
-/// Removes the grants of clients and groups.
+/// Removes the grants of clients and groups. Each must have one in `access` or in one of `forks`.
 ///
 /// # Errors
 /// [`AdminError::NotGranted`].
 pub fn withdraw<S: AsRef<str>>(
     access: &mut SetAccess,
+    forks: &[Action],
     clients: &[S],
     groups: &[S],
 ) -> Result<(), AdminError> {
@@ -283,7 +285,12 @@ pub fn withdraw<S: AsRef<str>>(
         }
         Grantee::Group(name) => groups.clone().find(|text| *text == name.as_str()),
     };
-    let found: Vec<&str> = access.grants.iter().filter_map(|g| word_for(&g.to)).collect();
+    let forked = forks.iter().flat_map(|fork| match fork {
+        Action::SetAccess(fork) => &fork.grants[..],
+        _ => &[],
+    });
+    let found: Vec<&str> =
+        access.grants.iter().chain(forked).filter_map(|g| word_for(&g.to)).collect();
     // A mistyped name must not look like a successful withdrawal.
     if let Some(missing) = clients.clone().chain(groups.clone()).find(|n| !found.contains(n)) {
         return Err(AdminError::NotGranted(access.name.clone(), missing.to_owned()));
@@ -295,6 +302,19 @@ pub fn withdraw<S: AsRef<str>>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_grant_that_only_a_fork_has_can_be_withdrawn() {
+        let mut access =
+            SetAccess { name: KeyName::new("k").unwrap(), revision: 1, grants: Vec::new() };
+        let grants = vec![KeyGrant::new(Grantee::Group(GroupName::new("web").unwrap()))];
+        let forks = [Action::SetAccess(SetAccess { grants, ..access.clone() })];
+
+        withdraw(&mut access, &forks, &[], &["web"]).unwrap();
+        assert_eq!(access.grants, []);
+        let mistyped = withdraw(&mut access, &forks, &[], &["wbe"]);
+        assert!(matches!(mistyped, Err(AdminError::NotGranted(..))));
+    }
 
     #[test]
     fn an_added_caller_shuts_nobody_out() {

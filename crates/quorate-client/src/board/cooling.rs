@@ -95,6 +95,13 @@ impl CoolingOff {
     pub fn order(&self, hash: &Hash) -> Option<&Waiting> {
         self.orders.iter().find(|waiting| waiting.order == *hash)
     }
+
+    /// Returns whether a veto has stopped this order at any node. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_vetoed(&self, hash: &Hash) -> bool {
+        self.order(hash).is_some_and(|order| order.stages.values().any(|s| *s == Stage::Vetoed))
+    }
 }
 
 impl Operator {

@@ -186,8 +186,10 @@ pub(crate) async fn ungrant(cx: &Context, args: &KeyUngrant) -> Result<ChangeRep
         Box::pin(Revision::read(&operator, &subject, Unfinished::new(cx, &command)?))
     );
     let groups = shown.map(|access| access.groups).unwrap_or_default();
-    change(&operator, next?, &args.order, &[], |access| {
-        withdraw(access, &args.client, &args.group)?;
+    let next = next?;
+    let forks = next.current.served_by_forks();
+    change(&operator, next, &args.order, &[], |access| {
+        withdraw(access, &forks, &args.client, &args.group)?;
         // Otherwise the command would seem to lock out a client that a group still lets in.
         for group in groups.iter().filter(|g| !args.group.iter().any(|n| n == g.name.as_str())) {
             let is_named = |member: &&GroupMember| {

@@ -270,7 +270,7 @@ fn grantee(known: &[Grantee], text: &str) -> Result<Grantee, Failure> {
 async fn ungrant(holder: &Mandated, args: &KeyUngrant) -> Result<Report, Failure> {
     let before = holder.inspect(&args.name).await?.1;
     let mut rest = before.clone();
-    withdraw(&mut rest, &args.client, &args.group)?;
+    withdraw(&mut rest, &[], &args.client, &args.group)?;
     let is_withdrawn = |to: &Grantee| {
         let names = |list: &SetAccess| list.grants.iter().any(|grant| grant.to.matches(to));
         names(&before) && !names(&rest)

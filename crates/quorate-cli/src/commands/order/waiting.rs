@@ -105,14 +105,23 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
         posts.extend(join_all(vetoes).await);
     }
     let check_again = async {
-        let state = operator.cooling_off().await.unwrap_or_default();
-        (Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await, state)
+        let state = operator.cooling_off().await?;
+        Ok::<_, Error>((
+            Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await,
+            state,
+        ))
     };
     // The first reading had little time, so it may lack nodes and orders.
     board.retain(|_, reading| reading.silent.is_empty());
     let seen = papers(orders.iter().filter_map(|order| before.order(order)));
-    let ((schedules, state), mut rows) =
-        tokio::join!(Box::pin(check_again), explain(&operator, seen, board));
+    let (checked, mut rows) = tokio::join!(Box::pin(check_again), explain(&operator, seen, board));
+    let (schedules, state) = match checked {
+        Ok(checked) => checked,
+        Err(error) => {
+            let unposted = posts.into_iter().find_map(Result::err);
+            return Err(unposted.map_or_else(|| unchecked(&error), Failure::from));
+        }
+    };
     let unseen = orders.iter().filter(|order| before.order(order).is_none());
     rows.extend(
         explain(&operator, papers(unseen.filter_map(|o| state.order(o))), Board::new()).await,
@@ -134,6 +143,12 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
     results.extend(schedules);
     let worst = results.into_iter().min_by_key(|result| result.as_ref().ok().map(rank));
     Ok(worst.expect("a look-up that succeeds has found an order")?.report())
+}
+
+/// Reports a veto that may be too late, or may have left a move's schedule waiting.
+fn unchecked(error: &Error) -> Failure {
+    let text = format!("the veto is posted, but its effect could not be read; repeat it: {error}");
+    Failure::with_code(code::NO_QUORUM, text)
 }
 
 /// Tells what vetoes have stopped, and which losses they leave.
@@ -221,11 +236,17 @@ pub(crate) async fn sign_veto(
     life: u32,
 ) -> Result<Outcome, Failure> {
     let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
-    let read = operator.cooling_off().await;
-    if let (0, Err(error)) = (life, &read) {
-        eprintln!("warning: cannot tell whether other operators still veto everything: {error}");
-    }
-    let mut state = read.unwrap_or_default();
+    let mut state = match operator.cooling_off().await {
+        Ok(state) => state,
+        Err(error) if life > 0 => return Err(unchecked(&error)),
+        Err(error) => {
+            let text =
+                format!("cannot tell whether other operators still veto everything: {error}");
+            eprintln!("warning: {text}");
+            strict::note(code::NO_QUORUM, &text);
+            CoolingOff::default()
+        }
+    };
     if life == 0 {
         for veto in std::mem::take(&mut state).vetoes.iter().filter(|veto| veto.order.is_none()) {
             let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
@@ -264,6 +285,12 @@ async fn check(
     for waiting in state.orders.iter().filter(|waiting| order.is_none_or(|o| o == waiting.order)) {
         if order.is_some() && waiting.stages.values().any(|stage| *stage == CoolingStage::Passed) {
             return Ok(outcome.late(Some(Failure::new(TOO_LATE))));
+        }
+        if waiting.stage == CoolingStage::Passed && state.is_vetoed(&waiting.order) {
+            let id = waiting.order.short();
+            eprintln!(
+                "warning: some nodes applied order {id} despite its veto; see quorate order show {id}"
+            );
         }
         if waiting.is_open() {
             eprintln!(

@@ -103,7 +103,7 @@ pub(crate) async fn run(cx: &Context, command: &Group) -> Result<GroupReport, Fa
                 .iter()
                 .map(|text| find_client(&known, text))
                 .collect::<Result<Vec<_>, _>>()?;
-            change(&operator, name, order, unfinished()?, |group| {
+            change(&operator, name, order, unfinished()?, |group, _| {
                 // Adding an existing member replaces its entry instead of duplicating it.
                 group.members.retain(|m| new.iter().all(|(_, key)| *key != m.client));
                 group
@@ -115,15 +115,14 @@ pub(crate) async fn run(cx: &Context, command: &Group) -> Result<GroupReport, Fa
         }
         Group::Remove(GroupRemove { name, client: clients, order }) => {
             let operator = cx.up_to_date().await?;
-            change(&operator, name, order, unfinished()?, |group| {
+            change(&operator, name, order, unfinished()?, |group, served| {
                 for text in clients {
-                    let before = group.members.len();
                     // A member can be given by name or by public key.
                     let is_named =
                         |m: &GroupMember| m.name.as_str() == text || m.client.to_string() == *text;
                     group.members.retain(|m| !is_named(m));
                     // A mistyped name must not look like a successful removal.
-                    if group.members.len() == before {
+                    if !served.iter().flat_map(|group| &group.members).any(is_named) {
                         return Err(Failure::usage(format!(
                             "{text} is no member of {} by an order; an issuer's statement about \
                              it expires by itself, or with `quorate client revoke`",
@@ -137,13 +136,15 @@ pub(crate) async fn run(cx: &Context, command: &Group) -> Result<GroupReport, Fa
         }
         Group::Issuer(GroupIssuer { name, key, longest, revoke, order }) => {
             let operator = cx.up_to_date().await?;
-            change(&operator, name, order, unfinished()?, |group| {
-                let (issuer, key) = issuer(group, key)?;
-                let before = group.issuers.len();
+            change(&operator, name, order, unfinished()?, |group, served| {
+                let forked = |own| {
+                    served.iter().find_map(|g| issuer(g, key).ok()).filter(|_| *revoke).ok_or(own)
+                };
+                let (issuer, key) = issuer(group, key).or_else(forked)?;
                 // Also when adding: naming an issuer again replaces its name and its limit.
                 group.issuers.retain(|i| i.key != key);
                 // A mistyped key must not look like a successful revocation.
-                if *revoke && group.issuers.len() == before {
+                if *revoke && served.iter().flat_map(|group| &group.issuers).all(|i| i.key != key) {
                     return Err(Failure::usage(format!("{key} is no issuer of {}", group.name)));
                 }
                 if !revoke {
@@ -157,12 +158,13 @@ pub(crate) async fn run(cx: &Context, command: &Group) -> Result<GroupReport, Fa
 }
 
 /// Applies `edit` to a group, creating it if needed, and orders the result as its next revision.
+/// `edit` also gets the group as it is now, on each side of a fork.
 async fn change(
     operator: &Operator,
     name: &str,
     out: &OrderOut,
     unfinished: Unfinished,
-    edit: impl FnOnce(&mut SetGroup) -> Result<(), Failure>,
+    edit: impl FnOnce(&mut SetGroup, &[SetGroup]) -> Result<(), Failure>,
 ) -> Result<GroupReport, Failure> {
     let name = GroupName::new(name).map_err(Failure::usage)?;
     let next = Revision::read(operator, &Revised::Group(name.clone()), unfinished).await?;
@@ -171,7 +173,12 @@ async fn change(
     };
     // The order states the whole group, so it starts from the current members and issuers.
     let mut group = SetGroup { revision: next.current.next_revision(), ..before.clone() };
-    if let Err(failure) = edit(&mut group) {
+    let mut served = vec![before.clone()];
+    served.extend(next.current.served_by_forks().into_iter().filter_map(|fork| match fork {
+        Action::SetGroup(fork) => Some(fork),
+        _ => None,
+    }));
+    if let Err(failure) = edit(&mut group, &served) {
         next.resume(operator, failure).await?;
         let text = format!("the change to group {name} is in effect");
         return Ok(GroupReport::Changed(Ordered::Done(Done(text))));

@@ -96,6 +96,17 @@ impl Current {
         !self.forks.is_empty() || !self.dismissed.is_empty()
     }
 
+    /// Returns what the nodes serve whose base is one of the forks. A withdrawal may name what only
+    /// they allow. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn served_by_forks(&self) -> Vec<Action> {
+        let Some(views) = &self.views else { return Vec::new() };
+        let is_fork = |base: &Link| self.forks.iter().any(|fork| fork.hash() == base.hash);
+        let forked = views.by.values().filter(|value| value.base.as_ref().is_some_and(is_fork));
+        forked.map(|value| value.allowed(&views.initial)).collect()
+    }
+
     /// Returns why an order that no node holds yet does not fit this value, if it does not.
     #[must_use]
     pub fn objection(&self, order: &Order) -> Option<String> {
@@ -133,7 +144,7 @@ impl Current {
 
 impl Operator {
     /// Reads the value of a subject. It rests on orders that are believed, and that `t` nodes report
-    /// unless they could still be submitted.
+    /// unless they could still be submitted, which a veto rules out.
     ///
     /// # Errors
     /// [`Error::Party`]; [`Error::NoQuorum`] if no node signs a report; [`Error::UnknownKey`].
@@ -178,12 +189,31 @@ impl Operator {
             reports(&order.hash()) >= if is_fresh { 1 } else { threshold }
         };
         let bases = || believed.values().filter(|order| reports(&order.hash()) > 0);
-        let vouched = bases().filter(|order| is_vouched(order));
+        let mut vouched: Vec<_> = bases().filter(|order| is_vouched(order)).collect();
+        // The next order repeats what its base gives, under a hash that no veto names. So one node that
+        // has taken a vetoed order, or says so, must not make it the base.
+        let is_disputed =
+            |order: &VerifiedOrder| reports(&order.hash()) < threshold.min(answers.by.len());
+        let newest = vouched.iter().map(|order| revision(order)).max();
+        if vouched.iter().any(|order| Some(revision(order)) == newest && is_disputed(order)) {
+            let cooling = Box::pin(self.cooling_off()).await;
+            let lacks = |node: &NodeIndex, order: &VerifiedOrder| {
+                answers.by.get(node).is_some_and(|report| report.base != order.hash())
+            };
+            let is_clear = |order: &VerifiedOrder| match &cooling {
+                Ok(state) if state.is_vetoed(&order.hash()) => false,
+                Ok(state) if state.nodes.iter().any(|node| lacks(node, order)) => true,
+                // An unreadable board must hold up no withdrawal.
+                _ => !stated_effect(order.order()).gives,
+            };
+            vouched.retain(|order| !is_disputed(order) || is_clear(order));
+        }
         // Without `t` equal reports, the value that most nodes hold is the safest to narrow.
         let commonest = bases().max_by_key(|o| (reports(&o.hash()), Reverse(revision(o))));
         let commonest =
             commonest.filter(|order| reports(&order.hash()) > reports(&Hash::default()));
-        let base = vouched.max_by_key(|o| (rank(o), reports(&o.hash()))).or(commonest).cloned();
+        let base = vouched.into_iter().max_by_key(|o| (rank(o), reports(&o.hash())));
+        let base = base.or(commonest).cloned();
 
         let (initial, granting_version) = match initial {
             Ok((initial, version)) => (initial, version.filter(|_| base.is_none())),
