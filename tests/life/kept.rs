@@ -1191,6 +1191,18 @@ fn operators_undo_a_join_that_a_new_node_took() {
 
 #[test]
 #[ignore = "long"]
+fn a_node_whose_replacement_expires_returns_for_a_schedule() {
+    passes("expired-replacement-schedule");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_renewal_without_a_spare_is_refused_after_a_deletion() {
+    passes("no-spare-after-deletion");
+}
+
+#[test]
+#[ignore = "long"]
 fn a_roster_overtakes_the_replacement_of_a_dead_node() {
     passes("overtaken-replacement");
 }

@@ -16,6 +16,10 @@ impl Life {
     pub(super) fn start(&mut self, node: Node) -> Result {
         for node in self.model.starting_with(node).iter() {
             let home = format!("node-{node}");
+            // Its replacement may have expired earlier in this step.
+            if self.model.dead_node() != Some(node) {
+                self.call_off_replacement(node)?;
+            }
             // A node that was offline during its renewal gets the roster from its administrator.
             if self.model.unerased.has(node) {
                 let roster = format!("{}/roster.json", self.operator());

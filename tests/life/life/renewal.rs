@@ -8,15 +8,18 @@ use super::{
 };
 use crate::{
     failure::{Result, ensure},
-    model::{Model, Renewal, Risk},
+    model::{Model, Obstacle, Renewal, Risk},
     step::{Decision, Node, Stage, Step, Victim},
     world::{Ran, list},
 };
 use std::fs;
 
 const REFUSED: i32 = 3;
-/// The home of a dead node, while an invited machine waits in its place.
-const DEAD: &str = "dead";
+
+/// Returns the home of a dead node, while an invited machine waits in its place.
+fn dead_home(node: Node) -> String {
+    format!("dead-{node}")
+}
 
 /// What people have noted of a renewal.
 #[derive(Default)]
@@ -76,7 +79,7 @@ impl Life {
     /// An operator and the new machine's administrator read their codes to each other.
     fn invite(&mut self, node: Node) -> Result {
         let (world, home) = (&self.world, format!("node-{node}"));
-        fs::rename(world.path(&home), world.path(DEAD))?;
+        fs::rename(world.path(&home), world.path(&dead_home(node)))?;
         let ([first, _], address) = (self.homes(None), world.reserve()?);
         let consent = self.loss_consent();
         let own = if self.model.is_own(node) { "--own" } else { "" };
@@ -102,10 +105,10 @@ impl Life {
     /// Gives a node its old home again, unless its replacement has taken effect.
     pub(super) fn call_off_replacement(&mut self, node: Node) -> Result {
         let home = format!("node-{node}");
-        if self.world.path(DEAD).exists() {
+        if self.world.path(&dead_home(node)).exists() {
             self.world.stop_server(&home);
             self.discard(&home)?;
-            fs::rename(self.world.path(DEAD), self.world.path(&home))?;
+            fs::rename(self.world.path(&dead_home(node)), self.world.path(&home))?;
         }
         Ok(())
     }
@@ -125,7 +128,12 @@ impl Life {
             (Stage::Propose, _) => format!("{command} --node-file next.card --code {code} --yes"),
             (Stage::Approve, _) => format!("{command} --code {code} --yes"),
             (Stage::Resume, Some(due)) => {
-                format!("order resume {} {}", self.id_of(due.roster()), self.loss_consent())
+                // Consent to a loss would waive the very guard that must refuse.
+                let consent = match self.model.obstacle(stage) {
+                    Some(Obstacle::TooFewShares | Obstacle::NoSpare) => "",
+                    _ => self.loss_consent(),
+                };
+                format!("order resume {} {consent}", self.id_of(due.roster()))
             }
             _ => format!("{command} --yes"),
         };
@@ -167,7 +175,7 @@ impl Life {
     /// Checks a stage that has put a roster into effect, or has moved keys.
     fn follow_stage(&mut self, stage: Stage, mut ran: Ran, before: &Model) -> Result {
         if let Some(renewal) = before.advanced_by(stage) {
-            self.retire(DEAD)?;
+            self.retire(&dead_home(renewal.node))?;
             self.waiting.retain(|(decision, _)| *decision != renewal.roster());
             self.expect(renewal.roster(), None, false);
         }
