@@ -149,6 +149,8 @@ package_python() {
     cp LICENSE-APACHE LICENSE-MIT clients/python
     if [ -e "$programs/libquorate_python.so" ]; then
         PATH=$scratch/venv/bin:$PATH clients/python/wheel.sh --library "$programs/libquorate_python.so" "$files" >&2
+    else
+        echo "warning: this release has no native wheel, since $programs lacks libquorate_python.so" >&2
     fi
     (
         cd clients/python

@@ -26,6 +26,8 @@ spec:
       # A restart does not bring a quorum back, so only readiness depends on the quorum.
       livenessProbe:
         httpGet: { host: 127.0.0.1, port: 7490, path: /healthz }
+        timeoutSeconds: 5
+        failureThreshold: 6
       readinessProbe:
         httpGet: { host: 127.0.0.1, port: 7490, path: /readyz }
       resources:
