@@ -5,7 +5,7 @@
 mod find;
 mod following;
 mod hostile;
-mod measure;
+pub(crate) mod measure;
 mod relay;
 mod tail;
 

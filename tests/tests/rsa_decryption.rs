@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::{
+    audit::measure::store,
     ecdsa::{fails, is_installed, patient_client, run, shell},
     rsa_signing::refusals,
 };
@@ -14,6 +15,7 @@ use quorate_rpc::{
     DialOptions, Dialer,
     v1::{ReadHistoryRequest, history_client::HistoryClient},
 };
+use quorate_store::{Batch, Store, Tree};
 use quorate_tests::{Cluster, Defect, Tap, ok, stderr};
 use quorate_types::{
     Format, NodeIndex, Operation, RefusalReason,
@@ -138,4 +140,49 @@ fn one_modulus_never_has_both_purposes() {
         shell(&cluster, &format!("{import} late --purpose decrypt --order-out late.order"));
     assert!(!unchecked.status.success(), "an order is written although no key could be compared");
     assert!(stderr(&unchecked).contains("the tap keeps"), "{}", stderr(&unchecked));
+}
+
+#[test]
+#[ignore = "ci"]
+fn twin_is_refused_without_a_listed_import_order() {
+    const IMPORTS_BY_MODULUS: &[u8] = b"N";
+    if !is_installed("openssl") {
+        return;
+    }
+    let mut cluster = Cluster::of(4).threshold(2).start();
+    let on = "--threshold 2 --acknowledge-fragile --committee";
+    let import = "operator key import --from both.key --yes";
+    run(
+        &cluster,
+        &format!(
+            "openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:2048 -out both.key
+            {import} early --purpose decrypt {on} 1,2 --order-out early.order
+            {import} signer --purpose sign {on} 1,2"
+        ),
+    );
+    for node in [1, 2] {
+        cluster.stop(node);
+    }
+    let unchecked = shell(
+        &cluster,
+        &format!("{import} late --purpose decrypt {on} 3,4 --order-out late.order"),
+    );
+    assert!(
+        !unchecked.status.success(),
+        "an order is written although no node shows the other key"
+    );
+    assert!(stderr(&unchecked).contains("signer: 2 of 4 are missing"), "{}", stderr(&unchecked));
+
+    // Like a recovery from an incomplete chain, this leaves the order only in the version's record.
+    let home = Home::open(cluster.home("client")).unwrap();
+    for node in [1, 2] {
+        let store = store(&cluster, &home, node);
+        let (entry, _) = store.scan(Tree::Orders, IMPORTS_BY_MODULUS, None, 1).unwrap().remove(0);
+        store.commit(Batch::new().delete(Tree::Orders, entry)).unwrap();
+        store.close().unwrap();
+        cluster.start_node(node);
+    }
+    cluster.wait_until_serving();
+    let dealing = format!("{import} early --order early.order");
+    fails(&cluster, &dealing, 1, "this RSA key is version 1 of signer, to sign");
 }

@@ -64,7 +64,8 @@ async fn measure(days: u64) {
     assert!(uses[7..].iter().all(|used| used["granted_at"] == 5));
 }
 
-fn store(cluster: &Cluster, home: &Home, node: u16) -> SledStore {
+/// Opens the store of a stopped node.
+pub(crate) fn store(cluster: &Cluster, home: &Home, node: u16) -> SledStore {
     let config = Config::load(&cluster.home(&format!("node-{node}"))).unwrap();
     let opening = Opening {
         node: NodeIndex::new(node).unwrap(),

@@ -135,8 +135,8 @@ impl Admin<'_> {
     }
 
     /// Refuses to import an RSA key that the cluster has for the other purpose, since the order would
-    /// leave an unfinished key. Nodes check only the import orders that they list, and a recovery can
-    /// leave those behind. Not a stable interface.
+    /// leave an unfinished key. After a recovery, it may be that only the other key's nodes know its
+    /// modulus. Not a stable interface.
     ///
     /// # Errors
     /// [`AdminError::Invalid`]; [`AdminError::Call`] if the keys cannot be read.
@@ -158,8 +158,8 @@ impl Admin<'_> {
                     Ok(other) if create.is_twin_of(other.ordered()) => {
                         AdminError::Invalid(other.ordered().modulus_is_taken())
                     }
-                    Err(error) if !error.is_key_unseen() => error.into(),
-                    _ => continue,
+                    Ok(_) | Err(Error::UnknownKey { .. }) => continue,
+                    Err(error) => error.into(),
                 };
                 if !self.operator.client().destroyed_versions(&key.name).await?.contains(&version) {
                     return Err(objection);

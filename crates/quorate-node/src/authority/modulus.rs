@@ -1,7 +1,7 @@
 //! Refuses one RSA modulus under both purposes: whoever may decrypt with it could sign.
 //!
-//! Only a ceremony's first step is judged, and every node has every order. The dealer has the whole
-//! key anyway, so this guards against a mistake.
+//! Only a ceremony's first step is judged. The dealer has the whole key anyway, so this guards
+//! against a mistake.
 
 use crate::{
     lifecycle::states,
@@ -31,9 +31,8 @@ pub(crate) fn check_step(
 
 /// Returns a version that is not destroyed, and has the modulus of `create` for another purpose.
 fn twin(store: &dyn Store, create: &CreateKey) -> Read<Option<CreateKey>> {
-    for position in records::index::imports(store, create)? {
-        if let Some(signed) = records::order(store, &position.hash())?
-            && let Action::ImportKey(other) = records::parse_order(&signed)?.action
+    for signed in records::index::imports(store, create)? {
+        if let Action::ImportKey(other) = records::parse_order(&signed)?.action
             && create.is_twin_of(&other.create)
             && !states::is_destroyed(store, &other.create.name, other.create.version)?
         {

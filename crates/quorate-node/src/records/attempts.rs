@@ -1,7 +1,7 @@
 //! Records of ceremony attempts with their secrets, as steps read and change them.
 
 use super::{
-    Read, RecordError, attempt_key, epochs, get, head, head_order, named, newest, order,
+    Read, RecordError, attempt_key, epochs, get, head, head_order, index, named, newest, order,
     parse_order, put_order, record, schedules, tag, tagged, version_key, versions_prefix,
 };
 use quorate_ceremony::{
@@ -175,10 +175,20 @@ pub(crate) fn put_changes(
                 batch.put(Tree::Records, version_key(tag::EPOCHS, name, version), epochs.to_bytes())
             }
             Change::Record(record) => {
-                batch.put(Tree::Records, version_key(tag::BIRTH, name, version), record.to_bytes())
+                let place = version_key(tag::BIRTH, name, version);
+                index::put_version(batch, &place, record).put(
+                    Tree::Records,
+                    place,
+                    record.to_bytes(),
+                )
             }
             Change::Newest(record) => {
-                batch.put(Tree::Records, version_key(tag::NEWEST, name, version), record.to_bytes())
+                let place = version_key(tag::NEWEST, name, version);
+                index::put_version(batch, &place, record).put(
+                    Tree::Records,
+                    place,
+                    record.to_bytes(),
+                )
             }
             Change::Freeze(frozen) => {
                 batch.put(Tree::Records, named(tag::FROZEN, name), frozen.to_bytes())

@@ -1,12 +1,12 @@
 //! The index of orders by topic, and of RSA imports by their modulus.
 //!
-//! An entry states the sequence number under which its order was listed, and counts only while the
+//! An order's entry states the sequence number under which it was listed, and counts only while the
 //! list agrees. So unlisting an order needs no change here, and an earlier release may do it too.
 
-use super::{Read, RecordError, live, order, order_hashes, parse_order, tag, tagged};
+use super::{Read, RecordError, get, live, order, order_hashes, parse_order, tag, tagged};
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    Action, CreateKey, Hash, Order, SignedOrder,
+    Action, Committee, CreateKey, Hash, KeyRecord, Order, SignedOrder,
     history::{Position, Topic},
     mandate::is_mandated,
 };
@@ -23,7 +23,7 @@ pub(super) fn put(
     let position = Position::new(order.issued_at, hash);
     let number = sequence.to_be_bytes();
     let imported = match &order.action {
-        Action::ImportKey(import) => modulus_prefix(&import.create),
+        Action::ImportKey(import) => modulus_prefix(tag::BY_MODULUS, &import.create.committee),
         _ => None,
     };
     let topics = Topic::indexing(&order.action);
@@ -75,9 +75,30 @@ pub(crate) fn positions(
     under(store, &topic_prefix(topic), after, limit)
 }
 
-/// Returns the positions of the listed orders that may import the RSA modulus of `create`.
-pub(crate) fn imports(store: &dyn Store, create: &CreateKey) -> Read<Vec<Position>> {
-    modulus_prefix(create).map_or(Ok(Vec::new()), |prefix| under(store, &prefix, None, MAX_IMPORTS))
+/// Indexes the record of an RSA version, which the same batch stores at `place`.
+pub(super) fn put_version(batch: Batch, place: &[u8], record: &KeyRecord) -> Batch {
+    match modulus_prefix(tag::RSA_VERSION, &record.certificate.public.committee) {
+        Some(prefix) => batch.put(Tree::Records, [&prefix, &place[1..]].concat(), []),
+        None => batch,
+    }
+}
+
+/// Returns the orders that may import the RSA modulus of `create`. After a recovery, some are only
+/// in the records of their versions.
+pub(crate) fn imports(store: &dyn Store, create: &CreateKey) -> Read<Vec<SignedOrder>> {
+    let prefixes =
+        [tag::BY_MODULUS, tag::RSA_VERSION].map(|tag| modulus_prefix(tag, &create.committee));
+    let [Some(listed), Some(born)] = prefixes else { return Ok(Vec::new()) };
+    let mut found = Vec::new();
+    for position in under(store, &listed, None, MAX_IMPORTS)? {
+        found.extend(order(store, &position.hash())?);
+    }
+    for (entry, _) in store.scan(Tree::Records, &born, None, MAX_IMPORTS)? {
+        let place = tagged(tag::BIRTH, &entry[born.len()..]);
+        let birth: Option<KeyRecord> = get(store, Tree::Records, &place, "key record")?;
+        found.extend(birth.map(|birth| birth.order));
+    }
+    Ok(found)
 }
 
 fn under(
@@ -128,8 +149,8 @@ fn topic_prefix(topic: &Topic) -> Vec<u8> {
     [&[tag::BY_TOPIC], topic.to_string().as_bytes(), &[0]].concat()
 }
 
-fn modulus_prefix(create: &CreateKey) -> Option<Vec<u8>> {
-    Some(tagged(tag::BY_MODULUS, create.rsa_public_key()?.modulus().last_chunk::<32>()?))
+fn modulus_prefix(tag: u8, committee: &Committee) -> Option<Vec<u8>> {
+    Some(tagged(tag, committee.layer()?.rsa_public_key()?.modulus().last_chunk::<32>()?))
 }
 
 pub(super) fn entry_key(topic: &Topic, position: Position) -> Vec<u8> {

@@ -195,4 +195,6 @@ tags! {
     EARLY_PERMIT = b'E',
     /// `key name ‖ 0 ‖ version u32` → the `Seating` of all moves of a hybrid version.
     SEATING = b'S',
+    /// `the last 32 bytes of an RSA modulus ‖ key name ‖ 0 ‖ version u32` → nothing.
+    RSA_VERSION = b'N',
 }
