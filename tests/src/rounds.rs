@@ -51,8 +51,9 @@ pub enum Defect {
     Replay(&'static str),
     /// Passes the nodes' lists of postings, and fails the calls that fetch them.
     NoPostings,
-    /// Passes postings on, and answers the calls for their lists with something else.
-    NoLists,
+    /// Passes postings on, and answers the calls for the lists of the nodes up to this index with
+    /// something else.
+    NoLists(u32),
     /// Passes all calls, and records the answers.
     Record,
     /// Answers the methods that begin so, as in `Board/Call`, with the first recorded answer to the
@@ -245,7 +246,7 @@ impl Board for FaultyBoard {
             (Defect::NoPostings, Ok(Call::Fetch(..))) => {
                 return Err(Status::unavailable("the connection broke"));
             }
-            (Defect::NoLists, Ok(Call::List(query))) => {
+            (Defect::NoLists(last), Ok(Call::List(query))) if request.node <= last => {
                 request.call = Call::Fetch(query, Vec::new()).to_bytes();
             }
             _ => {}
@@ -294,7 +295,7 @@ impl Relay {
         let broken = |error: tonic::transport::Error| Status::unavailable(error.to_string());
         poll_fn(|cx| channel.poll_ready(cx)).await.map_err(broken)?;
         let defect = self.script.borrow().defect;
-        if matches!(defect, Defect::NoPostings | Defect::NoLists) && service == "Board" {
+        if matches!(defect, Defect::NoPostings | Defect::NoLists(_)) && service == "Board" {
             let Ok(response) = BoardServer::new(FaultyBoard(channel, defect)).call(request).await;
             return Ok(response);
         }

@@ -1,8 +1,11 @@
 //! Vetoes whose effect is unknown, or differs between the nodes.
 
 use super::{add_node, announced, carol, order, until_stage};
+use quorate_client::{Operator, operator::Via};
 use quorate_crypto::IdentityKey;
 use quorate_tests::{Cluster, Defect, Tap, eventually, ok, stderr};
+use quorate_types::{Action, GroupName, Revised};
+use serde_json::{Value, json};
 
 #[test]
 #[ignore = "ci"]
@@ -14,19 +17,25 @@ fn veto_that_cannot_be_checked_is_no_success() {
     let grant = announced(&cluster, &order(&cluster, &["key", "grant", "k", "--client", "client"]));
     let tap = Tap::before(&cluster, &["operator-3"]);
 
-    tap.set_defect(Defect::NoLists);
-    let unchecked = carol(&cluster, &["order", "veto", &grant]);
-    assert_eq!(unchecked.status.code(), Some(4), "{}", stderr(&unchecked));
-    assert!(stderr(&unchecked).contains("the veto is posted, but"), "{}", stderr(&unchecked));
+    for unread in [1, 3] {
+        tap.set_defect(Defect::NoLists(unread));
+        for what in [&grant, "--all"] {
+            let unchecked = carol(&cluster, &["order", "veto", what]);
+            assert_eq!(unchecked.status.code(), Some(4), "{}", stderr(&unchecked));
+            assert!(stderr(&unchecked).contains("not be read at node 1"), "{}", stderr(&unchecked));
+            let report: Value = serde_json::from_slice(&unchecked.stdout).unwrap();
+            assert_eq!((&report["done"], &report["holders"]), (&json!(false), &json!([1, 2, 3])));
+        }
+    }
+    assert_eq!(carol(&cluster, &["--strict", "order", "veto", "--end"]).status.code(), Some(4));
     until_stage(&cluster, &grant, "vetoed");
 
     tap.set_defect(Defect::None);
     ok(&carol(&cluster, &["order", "veto", &grant]));
 }
 
-#[test]
-#[ignore = "ci"]
-fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
+/// Starts a cluster in which Ann's join has acted only at node 4. Returns it with the order's hash.
+fn join_at_one_node() -> (Cluster, String) {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let ann = IdentityKey::from_seed(&[7; 32]).public().to_string();
     ok(&order(&cluster, &["client", "add", "ann", &ann]));
@@ -44,9 +53,35 @@ fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
     cluster.wait_until_serving();
     ok(&order(&cluster, &["cooling-off", "set", "1h", "--key", "k"]));
     let join = announced(&cluster, &order(&cluster, &["group", "add", "web", "ann"]));
-    let members = || ok(&cluster.operator(&["group", "list"]));
-    eventually("the new node has taken the join", || members().contains("ann"));
+    eventually("the new node has taken the join", || members(&cluster).contains("ann"));
+    (cluster, join)
+}
 
+fn members(cluster: &Cluster) -> String {
+    ok(&cluster.operator(&["group", "list"]))
+}
+
+#[test]
+#[ignore = "ci"]
+fn vetoed_join_stays_out_if_only_its_node_answers() {
+    let (mut cluster, join) = join_at_one_node();
+    let vetoed = carol(&cluster, &["order", "veto", &join]);
+    assert!(stderr(&vetoed).contains("too late"), "{}", stderr(&vetoed));
+    (1..=3).for_each(|node| cluster.kill(node));
+
+    let current = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let operator = Operator::open(cluster.home("operator-1"), None, &Via::default()).unwrap();
+        operator.current(&Revised::Group(GroupName::new("web").unwrap())).await.unwrap()
+    });
+    let Action::SetGroup(group) = &current.value else { panic!("{current:?}") };
+    assert_eq!(Vec::from_iter(group.members.iter().map(|m| m.name.as_str())), ["client"]);
+    assert_eq!(Vec::from_iter(current.forks.iter().map(|fork| fork.hash().to_string())), [join]);
+}
+
+#[test]
+#[ignore = "ci"]
+fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
+    let (cluster, join) = join_at_one_node();
     let vetoed = carol(&cluster, &["order", "veto", "--all"]);
     assert!(
         stderr(&vetoed).contains(&format!("applied order {}", &join[..8])),
@@ -59,7 +94,7 @@ fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
     ok(&cluster.operator(&["group", "remove", "web", "ann", "--order-out", &file]));
 
     ok(&order(&cluster, &["group", "remove", "web", "client"]));
-    assert!(!members().contains("ann"), "{}", members());
+    assert!(!members(&cluster).contains("ann"), "{}", members(&cluster));
     eventually("no node has the member", || {
         let removal = cluster.operator(&["group", "remove", "web", "ann"]);
         removal.status.code() == Some(2) && stderr(&removal).contains("ann is no member")

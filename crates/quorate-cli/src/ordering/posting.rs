@@ -88,6 +88,11 @@ impl Outcome {
         Self { is_late: true, is_held_back: true, ..self }
     }
 
+    /// Adds a failure, unless there is one.
+    pub(crate) fn or_ending(self, ends: Option<Failure>) -> Self {
+        Self { ends: self.ends.or(ends), ..self }
+    }
+
     fn is_done(&self) -> bool {
         !self.is_pending() && !self.is_held_back && self.ends.is_none()
     }

@@ -1,6 +1,7 @@
 //! Decisions with proof: values that nodes have signed, orders that state their lineage,
 //! acknowledgements, and seals (`docs/protocol/orders.md`).
 
+mod base;
 mod current;
 mod holdings;
 mod proof;

@@ -105,23 +105,14 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
         posts.extend(join_all(vetoes).await);
     }
     let check_again = async {
-        let state = operator.cooling_off().await?;
-        Ok::<_, Error>((
-            Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await,
-            state,
-        ))
+        let state = read_effect(&operator).await;
+        (Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await, state)
     };
     // The first reading had little time, so it may lack nodes and orders.
     board.retain(|_, reading| reading.silent.is_empty());
     let seen = papers(orders.iter().filter_map(|order| before.order(order)));
-    let (checked, mut rows) = tokio::join!(Box::pin(check_again), explain(&operator, seen, board));
-    let (schedules, state) = match checked {
-        Ok(checked) => checked,
-        Err(error) => {
-            let unposted = posts.into_iter().find_map(Result::err);
-            return Err(unposted.map_or_else(|| unchecked(&error), Failure::from));
-        }
-    };
+    let ((schedules, state), mut rows) =
+        tokio::join!(Box::pin(check_again), explain(&operator, seen, board));
     let unseen = orders.iter().filter(|order| before.order(order).is_none());
     rows.extend(
         explain(&operator, papers(unseen.filter_map(|o| state.order(o))), Board::new()).await,
@@ -145,10 +136,20 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
     Ok(worst.expect("a look-up that succeeds has found an order")?.report())
 }
 
-/// Reports a veto that may be too late, or may have left a move's schedule waiting.
-fn unchecked(error: &Error) -> Failure {
-    let text = format!("the veto is posted, but its effect could not be read; repeat it: {error}");
-    Failure::with_code(code::NO_QUORUM, text)
+/// Reads what waits after a veto. If that fails, the result names no node as having answered.
+async fn read_effect(operator: &Operator) -> CoolingOff {
+    let read = operator.cooling_off().await;
+    read.inspect_err(|error| eprintln!("warning: cannot read what waits: {error}"))
+        .unwrap_or_default()
+}
+
+/// Fails a veto that may be too late at one of its holders, or may have left a move's schedule waiting.
+fn unchecked(posted: &Posted, state: &CoolingOff) -> Option<Failure> {
+    let unread = posted.holders.keys().filter(|node| !state.nodes.contains(node));
+    let unread = Vec::from_iter(unread.map(|node| format!("node {node}"))).join(", ");
+    let text =
+        format!("the veto is posted, but its effect could not be read at {unread}; repeat it");
+    (!unread.is_empty()).then(|| Failure::with_code(code::NO_QUORUM, text))
 }
 
 /// Tells what vetoes have stopped, and which losses they leave.
@@ -177,7 +178,7 @@ async fn veto_schedules(
 ) -> Vec<Result<Outcome, Failure>> {
     let announced = |waiting: &Waiting| announced_order(waiting.posting.as_deref()?);
     let stopped: Vec<Order> = (vetoed.iter().filter_map(|order| state.order(order)))
-        .filter(|waiting| waiting.stages.values().any(|stage| *stage == CoolingStage::Vetoed))
+        .filter(|waiting| state.is_vetoed(&waiting.order))
         .filter_map(announced)
         .collect();
     let (mut results, life) = (Vec::new(), Duration::from_secs(ORDER_VETO.into()));
@@ -236,30 +237,35 @@ pub(crate) async fn sign_veto(
     life: u32,
 ) -> Result<Outcome, Failure> {
     let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
-    let mut state = match operator.cooling_off().await {
-        Ok(state) => state,
-        Err(error) if life > 0 => return Err(unchecked(&error)),
-        Err(error) => {
-            let text =
-                format!("cannot tell whether other operators still veto everything: {error}");
-            eprintln!("warning: {text}");
-            strict::note(code::NO_QUORUM, &text);
-            CoolingOff::default()
-        }
-    };
     if life == 0 {
-        for veto in std::mem::take(&mut state).vetoes.iter().filter(|veto| veto.order.is_none()) {
-            let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
-            eprintln!("warning: {text}; only that operator can end it");
-            strict::note(code::PENDING, &text);
-        }
+        warn_of_other_vetoes(operator).await;
+        return Outcome::from_posted(operator, posted).await;
     }
+    let state = read_effect(operator).await;
     let schedules = Box::pin(veto_schedules(operator, &state, order.as_slice(), reason)).await;
     let mut outcome = check(operator, posted, order, &state, &[]).await?;
     for further in schedules {
         outcome = std::cmp::min_by_key(outcome, further?, rank);
     }
     if outcome.is_late { Err(Failure::new(TOO_LATE)) } else { Ok(outcome) }
+}
+
+async fn warn_of_other_vetoes(operator: &Operator) {
+    match operator.cooling_off().await {
+        Ok(state) => {
+            for veto in state.vetoes.iter().filter(|veto| veto.order.is_none()) {
+                let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
+                eprintln!("warning: {text}; only that operator can end it");
+                strict::note(code::PENDING, &text);
+            }
+        }
+        Err(error) => {
+            let text =
+                format!("cannot tell whether other operators still veto everything: {error}");
+            eprintln!("warning: {text}");
+            strict::note(code::NO_QUORUM, &text);
+        }
+    }
 }
 
 /// Reports a posted veto. `acting` are orders that are in effect, though `state` may not list them.
@@ -270,7 +276,11 @@ async fn check(
     state: &CoolingOff,
     acting: &[Hash],
 ) -> Result<Outcome, Failure> {
-    let outcome = Outcome::from_posted(operator, posted).await?;
+    let unchecked = unchecked(&posted, state);
+    let outcome = Outcome::from_posted(operator, posted).await?.or_ending(unchecked);
+    if state.nodes.is_empty() && state.orders.is_empty() {
+        return Ok(outcome);
+    }
     if let Some(order) = order.filter(|order| state.order(order).is_none()) {
         if acting.contains(&order) {
             // Scripts rely on 0 for a veto of what is not listed as waiting.

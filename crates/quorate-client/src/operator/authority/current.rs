@@ -1,6 +1,6 @@
 //! Reads the value of a subject from the nodes' signed reports, and drafts the orders that build on it.
 
-use super::{Answers, Operator};
+use super::{Answers, Operator, base::revision};
 use crate::{
     error::Error,
     timing::{VALUE_LIFETIME, now},
@@ -24,7 +24,6 @@ use quorate_types::{
     version_deletion,
 };
 use std::{
-    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
@@ -147,7 +146,8 @@ impl Operator {
     /// unless they could still be submitted, which a veto rules out.
     ///
     /// # Errors
-    /// [`Error::Party`]; [`Error::NoQuorum`] if no node signs a report; [`Error::UnknownKey`].
+    /// [`Error::Party`]; [`Error::NoQuorum`] if no node signs a report, or the value before a vetoed
+    /// order cannot be read; [`Error::UnknownKey`].
     pub async fn current(&self, subject: &Revised) -> Result<Current, Error> {
         if !self.may_ask_nodes().await? {
             return self.unproven_value(subject).await;
@@ -182,38 +182,7 @@ impl Operator {
             }
         }
         let reports = |hash: &Hash| answers.by.values().filter(|r| r.base == *hash).count();
-        let is_vouched = |order: &VerifiedOrder| {
-            let is_fresh = order.order().roster_hash == cluster.roster_hash()
-                && !order.is_mandated()
-                && order.check_fresh(now()).is_ok();
-            reports(&order.hash()) >= if is_fresh { 1 } else { threshold }
-        };
-        let bases = || believed.values().filter(|order| reports(&order.hash()) > 0);
-        let mut vouched: Vec<_> = bases().filter(|order| is_vouched(order)).collect();
-        // The next order repeats what its base gives, under a hash that no veto names. So one node that
-        // has taken a vetoed order, or says so, must not make it the base.
-        let is_disputed =
-            |order: &VerifiedOrder| reports(&order.hash()) < threshold.min(answers.by.len());
-        let newest = vouched.iter().map(|order| revision(order)).max();
-        if vouched.iter().any(|order| Some(revision(order)) == newest && is_disputed(order)) {
-            let cooling = Box::pin(self.cooling_off()).await;
-            let lacks = |node: &NodeIndex, order: &VerifiedOrder| {
-                answers.by.get(node).is_some_and(|report| report.base != order.hash())
-            };
-            let is_clear = |order: &VerifiedOrder| match &cooling {
-                Ok(state) if state.is_vetoed(&order.hash()) => false,
-                Ok(state) if state.nodes.iter().any(|node| lacks(node, order)) => true,
-                // An unreadable board must hold up no withdrawal.
-                _ => !stated_effect(order.order()).gives,
-            };
-            vouched.retain(|order| !is_disputed(order) || is_clear(order));
-        }
-        // Without `t` equal reports, the value that most nodes hold is the safest to narrow.
-        let commonest = bases().max_by_key(|o| (reports(&o.hash()), Reverse(revision(o))));
-        let commonest =
-            commonest.filter(|order| reports(&order.hash()) > reports(&Hash::default()));
-        let base = vouched.into_iter().max_by_key(|o| (rank(o), reports(&o.hash())));
-        let base = base.or(commonest).cloned();
+        let (base, vetoed) = Box::pin(self.base(&answers, &believed, threshold)).await?;
 
         let (initial, granting_version) = match initial {
             Ok((initial, version)) => (initial, version.filter(|_| base.is_none())),
@@ -255,6 +224,7 @@ impl Operator {
                 && !order.is_mandated()
                 && !stands_without_seal(&cluster, order);
             if is_by_newest_operators(&cluster, order)
+                || vetoed == Some(hash)
                 || is_sealed
                 || narrowed + reports(&hash) >= threshold
             {
@@ -454,12 +424,3 @@ fn keep_cancelled_versions(value: &mut Action, side: &VerifiedOrder) {
 
 /// The most revisions by which an order that is not the base can raise the next one.
 const MAX_LEAP: u64 = 1 << 20;
-
-fn revision(order: &VerifiedOrder) -> u64 {
-    order.order().action.revises().map_or(0, |(_, revision)| revision)
-}
-
-/// Ranks orders as nodes do: of two states of one revision, the one that keeps the key is higher.
-fn rank(order: &VerifiedOrder) -> (u64, bool) {
-    (revision(order), order.key_state().is_none_or(|state| state.deletion.is_none()))
-}
