@@ -1256,6 +1256,12 @@ fn a_newcomer_of_a_cluster_without_keys_needs_a_majority() {
 }
 
 #[test]
+#[ignore = "long"]
+fn share_status_advises_an_ended_schedule() {
+    passes("ended-schedule-in-share-status");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -176,7 +176,7 @@ impl Life {
             }
             ["share", ..] | ["cluster", "apply"] | ["key", "schedule-rotation", ..] => {
                 let key = text(&finding["fields"]["keys"][0]);
-                format!("{} --yes", advised.replace("DURATION", "30d").replace("KEY", key))
+                format!("{} --yes", advised.replace("KEY", key))
             }
             ["order", "approve", id] if finding["about"] == "freezes" => {
                 format!("freeze lift {id}")
@@ -241,7 +241,7 @@ impl Life {
             ["custodian", "check", ..] => return self.check_as_custodians(),
             _ => advised.into(),
         };
-        self.order(&line)?.exits(self.advised_codes()).map(drop)
+        self.order(&line.replace("DURATION", "30d"))?.exits(self.advised_codes()).map(drop)
     }
 
     /// Runs a remedy that needs no input. Operators only confirm it, and add their signatures.
