@@ -1,9 +1,9 @@
 //! Vetoes whose effect is unknown, or differs between the nodes.
 
-use super::{add_node, announced, carol, order, until_stage};
+use super::{add_node, announced, carol, listed, order, until_stage};
 use quorate_client::{Operator, operator::Via};
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, Defect, Tap, eventually, ok, stderr};
+use quorate_tests::{Cluster, Defect, Tap, eventually, json, ok, stderr};
 use quorate_types::{Action, GroupName, Revised};
 use serde_json::{Value, json};
 
@@ -32,6 +32,21 @@ fn veto_that_cannot_be_checked_is_no_success() {
 
     tap.set_defect(Defect::None);
     ok(&carol(&cluster, &["order", "veto", &grant]));
+}
+
+#[test]
+#[ignore = "ci"]
+fn late_veto_says_so_in_an_outage() {
+    let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
+    ok(&order(&cluster, &["key", "create", "k"]));
+    let proposed = json(&carol(&cluster, &["cooling-off", "set", "1h"]));
+    let rule = proposed["order"].as_str().unwrap();
+    ok(&cluster.operator(&["order", "approve", rule, "--yes"]));
+    cluster.kill(3);
+
+    let late = carol(&cluster, &["order", "veto", rule]);
+    assert_eq!(late.status.code(), Some(4), "{}", stderr(&late));
+    assert!(stderr(&late).contains("too late"), "{}", stderr(&late));
 }
 
 /// Starts a cluster in which Ann's join has acted only at node 4. Returns it with the order's hash.
@@ -99,4 +114,29 @@ fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
         let removal = cluster.operator(&["group", "remove", "web", "ann"]);
         removal.status.code() == Some(2) && stderr(&removal).contains("ann is no member")
     });
+}
+
+#[test]
+#[ignore = "ci"]
+fn order_that_repeats_a_vetoed_join_waits_again() {
+    let (mut cluster, _) = join_at_one_node();
+    ok(&carol(&cluster, &["order", "veto", "--all"]));
+    ok(&carol(&cluster, &["order", "veto", "--end"]));
+    // The only node that answers has applied the join, and cannot tell that the veto covered it.
+    (1..=3).for_each(|node| cluster.kill(node));
+    let file = cluster.home("removal.order").display().to_string();
+    ok(&cluster.operator(&["group", "remove", "web", "client", "--order-out", &file]));
+    ok(&cluster.quorate("operator-2", &["order", "sign", &file, "--yes"], b""));
+    (1..=3).for_each(|node| cluster.start_node(node));
+    cluster.wait_until_serving();
+
+    let removal = announced(&cluster, &cluster.operator(&["order", "submit", &file]));
+    let count = |stage: &str| {
+        let order = listed(&cluster).into_iter().find(|order| order["order"] == removal).unwrap();
+        order["nodes"].as_array().unwrap().iter().filter(|node| node["stage"] == stage).count()
+    };
+    eventually("it waits at the nodes that lack the join", || count("waits") == 3);
+    carol(&cluster, &["order", "veto", &removal]);
+    assert_eq!(count("vetoed"), 3);
+    assert!(!members(&cluster).contains("ann"), "{}", members(&cluster));
 }

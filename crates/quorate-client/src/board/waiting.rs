@@ -44,6 +44,13 @@ impl Waiting {
     }
 }
 
+/// The orders that have a veto, according to these nodes.
+#[derive(Default)]
+pub(crate) struct Vetoes {
+    pub(crate) orders: Vec<Hash>,
+    pub(crate) nodes: Vec<NodeIndex>,
+}
+
 /// What cooled off when the first order of a batch had to, and what the batch has announced since. A
 /// reading of everything for each order would make the cost of a drain quadratic.
 #[derive(Debug)]

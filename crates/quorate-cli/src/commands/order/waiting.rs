@@ -284,7 +284,10 @@ async fn check(
     if let Some(order) = order.filter(|order| state.order(order).is_none()) {
         if acting.contains(&order) {
             // Scripts rely on 0 for a veto of what is not listed as waiting.
-            strict::note(code::FAILED, TOO_LATE);
+            match outcome.ends() {
+                Some(_) => eprintln!("warning: {TOO_LATE}"),
+                None => strict::note(code::FAILED, TOO_LATE),
+            }
             return Ok(outcome.late(None));
         }
         eprintln!(

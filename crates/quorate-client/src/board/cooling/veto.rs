@@ -1,7 +1,7 @@
-//! Signs a veto, and brings it to the nodes even if coordinators stand in the way.
+//! Signs and reads vetoes, even if coordinators stand in the way.
 
 use crate::{
-    board::Posted,
+    board::{Posted, waiting::Vetoes},
     error::{Error, Missing, NodeRef},
     operator::Operator,
     timing::BOARD_TIMEOUT,
@@ -60,6 +60,16 @@ impl Operator {
             result = self.post_under(&earlier, &signed).await.map_or(result, Ok);
         }
         result
+    }
+
+    /// Reads which orders have a veto at the nodes that answer each call within `patience`.
+    pub(crate) async fn vetoes_within(&self, patience: Option<Duration>) -> Result<Vetoes, Error> {
+        let (state, _) = self.cooling_off_within(patience).await?;
+        // A node that has applied an order holds its veto, but does not list the order as vetoed.
+        let named = state.vetoes.iter().filter_map(|veto| veto.order);
+        let announced = state.orders.iter().map(|waiting| waiting.order);
+        let orders = announced.filter(|order| state.is_vetoed(order)).chain(named).collect();
+        Ok(Vetoes { orders, nodes: state.nodes })
     }
 
     /// Posts directly at the nodes of an earlier roster. `None` if none takes the posting.

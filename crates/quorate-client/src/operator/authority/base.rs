@@ -5,7 +5,7 @@
 
 use super::{Answers, Operator};
 use crate::{
-    board::CoolingOff,
+    board::waiting::Vetoes,
     error::Error,
     timing::{COOLING_DETOUR, now},
 };
@@ -34,27 +34,27 @@ impl Operator {
         if let Some(order) = chosen.filter(|order| reports.count(*order) < threshold) {
             // Neither hanging nodes nor an unreadable board may hold up a withdrawal.
             let patience = (reports.count(order) == answers.by.len()).then_some(COOLING_DETOUR);
-            vetoes = Vetoes::new(
-                Box::pin(self.cooling_off_within(patience)).await.unwrap_or_default().0,
-            );
+            vetoes = Box::pin(self.vetoes_within(patience)).await.unwrap_or_default();
             chosen = reports.choose(Some(&vetoes));
         }
         let Some(vetoed) = chosen.filter(|order| reports.is_stopped(*order, &vetoes)) else {
             return Ok((chosen.map(|order| believed[&order].clone()), None));
         };
-        let (order, unknown) = (believed[&vetoed].order(), || self.too_few(answers, threshold));
-        // The predecessor must be all that the signers saw, and must bring back no deletion.
-        if Lineage::from_order(order).is_none_or(|own| own.effect.cancels || !own.merges.is_empty())
-            || reports.is_stopped(order.predecessor, &vetoes)
-        {
-            return Err(unknown());
-        }
-        if order.predecessor == Hash::default() {
+        let unclear = || match answers.by.len() < threshold {
+            true => self.too_few(answers, threshold),
+            false => Error::Invalid(format!(
+                "some nodes have applied the vetoed order {}, and the value before it is unclear; \
+                 to end access meanwhile, use quorate freeze or quorate client revoke",
+                vetoed.short()
+            )),
+        };
+        let predecessor = reports.before(vetoed, &vetoes).ok_or_else(unclear)?;
+        if predecessor == Hash::default() {
             return Ok((None, Some(vetoed)));
         }
-        let history = self.history(&Vec::from_iter(Topic::subject(&order.action))).await?;
-        let before = history.into_iter().find(|before| before.hash() == order.predecessor);
-        Ok((Some(before.ok_or_else(unknown)?), Some(vetoed)))
+        let topics = Vec::from_iter(Topic::subject(&believed[&vetoed].order().action));
+        let before = self.history(&topics).await?.into_iter().find(|o| o.hash() == predecessor);
+        Ok((Some(before.ok_or_else(unclear)?), Some(vetoed)))
     }
 }
 
@@ -72,13 +72,8 @@ struct Candidate {
     gives: bool,
     /// Whether it could still be submitted, so that one report is enough.
     is_fresh: bool,
-}
-
-/// The orders that have a veto, according to these nodes.
-#[derive(Default)]
-struct Vetoes {
-    orders: Vec<Hash>,
-    nodes: Vec<NodeIndex>,
+    predecessor: Hash,
+    lineage: Option<Lineage>,
 }
 
 impl Reports {
@@ -103,6 +98,15 @@ impl Reports {
         !vetoes.orders.contains(&order.hash) && (!order.gives || vetoes.nodes.iter().any(lacks))
     }
 
+    /// Returns the order that can stand in for a vetoed one, with zeros for the initial value. It must
+    /// be all that the signers saw, and must bring back no deletion.
+    fn before(&self, vetoed: Hash, vetoes: &Vetoes) -> Option<Hash> {
+        let order = self.believed.iter().find(|order| order.hash == vetoed)?;
+        let lineage = order.lineage.as_ref()?;
+        let is_plain = lineage.merges.is_empty() && !lineage.effect.cancels;
+        (is_plain && !self.is_stopped(order.predecessor, vetoes)).then_some(order.predecessor)
+    }
+
     fn is_stopped(&self, order: Hash, vetoes: &Vetoes) -> bool {
         self.count(order) < self.threshold && vetoes.orders.contains(&order)
     }
@@ -122,17 +126,9 @@ impl Candidate {
             is_fresh: order.order().roster_hash == roster
                 && !order.is_mandated()
                 && order.check_fresh(now()).is_ok(),
+            predecessor: order.order().predecessor,
+            lineage: Lineage::from_order(order.order()),
         }
-    }
-}
-
-impl Vetoes {
-    fn new(state: CoolingOff) -> Self {
-        // A node that has applied an order holds its veto, but does not list the order as vetoed.
-        let named = state.vetoes.iter().filter_map(|veto| veto.order);
-        let announced = state.orders.iter().map(|waiting| waiting.order);
-        let orders = announced.filter(|order| state.is_vetoed(order)).chain(named).collect();
-        Self { orders, nodes: state.nodes }
     }
 }
 
@@ -143,6 +139,7 @@ pub(super) fn revision(order: &VerifiedOrder) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_types::authority::{Effect, lineage::prefix};
 
     const OLD: Hash = Hash([1; 32]);
     const NEW: Hash = Hash([2; 32]);
@@ -159,6 +156,8 @@ mod tests {
             keeps_key: true,
             gives: true,
             is_fresh: hash == NEW,
+            predecessor: if hash == NEW { OLD } else { Hash::default() },
+            lineage: Some(Lineage { effect: Effect::default(), merges: Vec::new() }),
         };
         let bases = nodes().zip(bases.iter().copied()).collect();
         Reports { bases, believed: vec![grant(OLD, 1), grant(NEW, 2)], threshold: 3 }
@@ -192,6 +191,21 @@ mod tests {
         {
             assert_eq!(reports(bases).choose(Some(&vetoes)), Some(NEW));
             assert_eq!(reports(bases).is_stopped(NEW, &vetoes), is_stopped);
+        }
+    }
+
+    #[test]
+    fn only_a_plain_predecessor_stands_in_for_a_vetoed_order() {
+        let (mut reports, one) = (reports(&[NEW]), vetoes(&[NEW], 1));
+        assert_eq!(reports.before(NEW, &one), Some(OLD));
+        assert_eq!(reports.before(NEW, &vetoes(&[NEW, OLD], 1)), None);
+
+        let ends_fork = Lineage { effect: Effect::default(), merges: vec![prefix(&Hash([3; 32]))] };
+        let cancels =
+            Lineage { effect: Effect { cancels: true, ..Effect::default() }, merges: Vec::new() };
+        for lineage in [None, Some(ends_fork), Some(cancels)] {
+            reports.believed[1].lineage = lineage;
+            assert_eq!(reports.before(NEW, &one), None);
         }
     }
 }

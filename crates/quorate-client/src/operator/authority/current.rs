@@ -146,8 +146,8 @@ impl Operator {
     /// unless they could still be submitted, which a veto rules out.
     ///
     /// # Errors
-    /// [`Error::Party`]; [`Error::NoQuorum`] if no node signs a report, or the value before a vetoed
-    /// order cannot be read; [`Error::UnknownKey`].
+    /// [`Error::Party`]; [`Error::NoQuorum`] if no node signs a report; [`Error::UnknownKey`]. If the
+    /// value before a vetoed order is unclear, [`Error::Invalid`], or in an outage [`Error::NoQuorum`].
     pub async fn current(&self, subject: &Revised) -> Result<Current, Error> {
         if !self.may_ask_nodes().await? {
             return self.unproven_value(subject).await;
