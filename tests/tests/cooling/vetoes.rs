@@ -127,6 +127,7 @@ fn order_that_repeats_a_vetoed_join_waits_again() {
     let file = cluster.home("removal.order").display().to_string();
     ok(&cluster.operator(&["group", "remove", "web", "client", "--order-out", &file]));
     ok(&cluster.quorate("operator-2", &["order", "sign", &file, "--yes"], b""));
+    assert_eq!(cluster.operator(&["order", "submit", &file]).status.code(), Some(4));
     (1..=3).for_each(|node| cluster.start_node(node));
     cluster.wait_until_serving();
 
