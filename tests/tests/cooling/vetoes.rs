@@ -1,7 +1,10 @@
 //! Vetoes whose effect is unknown, or differs between the nodes.
 
 use super::{add_node, announced, carol, listed, order, until_stage};
-use quorate_client::{Operator, operator::Via};
+use quorate_client::{
+    Operator,
+    operator::{Current, Via},
+};
 use quorate_crypto::IdentityKey;
 use quorate_tests::{Cluster, Defect, Tap, eventually, json, ok, stderr};
 use quorate_types::{Action, GroupName, Revised};
@@ -72,6 +75,13 @@ fn join_at_one_node() -> (Cluster, String) {
     (cluster, join)
 }
 
+fn current(cluster: &Cluster) -> Current {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let operator = Operator::open(cluster.home("operator-1"), None, &Via::default()).unwrap();
+        operator.current(&Revised::Group(GroupName::new("web").unwrap())).await.unwrap()
+    })
+}
+
 fn members(cluster: &Cluster) -> String {
     ok(&cluster.operator(&["group", "list"]))
 }
@@ -84,10 +94,7 @@ fn vetoed_join_stays_out_if_only_its_node_answers() {
     assert!(stderr(&vetoed).contains("too late"), "{}", stderr(&vetoed));
     (1..=3).for_each(|node| cluster.kill(node));
 
-    let current = tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let operator = Operator::open(cluster.home("operator-1"), None, &Via::default()).unwrap();
-        operator.current(&Revised::Group(GroupName::new("web").unwrap())).await.unwrap()
-    });
+    let current = current(&cluster);
     let Action::SetGroup(group) = &current.value else { panic!("{current:?}") };
     assert_eq!(Vec::from_iter(group.members.iter().map(|m| m.name.as_str())), ["client"]);
     assert_eq!(Vec::from_iter(current.forks.iter().map(|fork| fork.hash().to_string())), [join]);
@@ -116,9 +123,9 @@ fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
     });
 }
 
-#[test]
-#[ignore = "ci"]
-fn order_that_repeats_a_vetoed_join_waits_again() {
+/// Starts a cluster in which node 4 has taken an order that repeats Ann's vetoed join. Returns it with
+/// the order's file.
+fn repeated_join() -> (Cluster, String) {
     let (mut cluster, _) = join_at_one_node();
     ok(&carol(&cluster, &["order", "veto", "--all"]));
     ok(&carol(&cluster, &["order", "veto", "--end"]));
@@ -130,7 +137,29 @@ fn order_that_repeats_a_vetoed_join_waits_again() {
     assert_eq!(cluster.operator(&["order", "submit", &file]).status.code(), Some(4));
     (1..=3).for_each(|node| cluster.start_node(node));
     cluster.wait_until_serving();
+    (cluster, file)
+}
 
+#[test]
+#[ignore = "ci"]
+fn repeated_join_is_no_base_and_its_short_id_vetoes_it() {
+    let (cluster, _) = repeated_join();
+    assert!(!members(&cluster).contains("ann"), "{}", members(&cluster));
+    let waiting = ok(&cluster.operator(&["order", "waiting", "--all"]));
+    assert!(waiting.contains("and is vetoed at others"), "{waiting}");
+
+    let removal = current(&cluster).forks[0].hash().to_string();
+    let late = carol(&cluster, &["order", "veto", &removal[..8]]);
+    assert_eq!(late.status.code(), Some(2), "{}", stderr(&late));
+    let waiting = json(&carol(&cluster, &["order", "waiting"]));
+    let vetoes = waiting["vetoes"].as_array().unwrap();
+    assert!(vetoes.iter().any(|veto| veto["order"] == removal), "{waiting}");
+}
+
+#[test]
+#[ignore = "ci"]
+fn order_that_repeats_a_vetoed_join_waits_again() {
+    let (cluster, file) = repeated_join();
     let removal = announced(&cluster, &cluster.operator(&["order", "submit", &file]));
     let count = |stage: &str| {
         let order = listed(&cluster).into_iter().find(|order| order["order"] == removal).unwrap();

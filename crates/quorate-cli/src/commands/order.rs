@@ -8,6 +8,7 @@ pub(crate) mod history;
 mod pending;
 pub(crate) mod resolve;
 pub(crate) mod submit;
+pub(crate) mod veto;
 pub(crate) mod waiting;
 mod watch;
 
@@ -39,7 +40,7 @@ pub(crate) enum Order {
     /// List the orders that wait in their cooling-off (time lock), and what they change
     Waiting(waiting::OrderWaiting),
     /// Stop a waiting order, or all of them; one operator is enough
-    Veto(waiting::OrderVeto),
+    Veto(veto::OrderVeto),
     /// Submit an order whose cooling-off is over
     ///
     /// Coordinators do so by themselves, except for a roster or an import.
@@ -81,7 +82,7 @@ impl Order {
             Self::Resolve(args) => boxed(resolve::run(cx, args)),
             Self::List(args) => boxed(history::list(cx, args)),
             Self::Waiting(args) => boxed(waiting::list(cx, args)),
-            Self::Veto(args) => boxed(waiting::veto(cx, args)),
+            Self::Veto(args) => boxed(veto::veto(cx, args)),
             Self::Resume(args) => boxed(waiting::resume(cx, args)),
             Self::Again(args) => boxed(again::run(cx, args)),
         }

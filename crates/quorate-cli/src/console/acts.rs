@@ -3,7 +3,7 @@
 use crate::{
     commands::{
         freeze,
-        order::{approve, waiting},
+        order::{approve, veto, waiting},
     },
     context::Context,
     error::Failure,
@@ -159,7 +159,7 @@ impl Draft {
             }
             Self::Veto(order, reason) => {
                 let veto =
-                    waiting::sign_veto(operator, Some(order), reason.as_str(), waiting::ORDER_VETO);
+                    veto::sign_veto(operator, Some(order), reason.as_str(), veto::ORDER_VETO);
                 Ok(veto.await?.report())
             }
             Self::Freeze(target, reason, life) => {

@@ -1,4 +1,4 @@
-//! `quorate order waiting`, `veto` and `resume`: the orders in their cooling-off.
+//! `quorate order waiting` and `resume`: the orders in their cooling-off.
 
 use super::history::wrong_id;
 use crate::{
@@ -7,28 +7,23 @@ use crate::{
     io::output::{Render, Report},
     ordering::{
         Done, caution, ordering,
-        posting::Outcome,
         step::{self, Step},
-        strict,
     },
     render::{self, diff::Row},
-    time::seconds,
-    timing::{CHANGES_LOOKUP, FREEZE_LOOKUP},
+    timing::CHANGES_LOOKUP,
 };
-use clap::{ArgGroup, Args};
-use futures_util::future::join_all;
-use quorate_board::{Notice, cooling::announced_order};
+use clap::Args;
+use quorate_board::Notice;
 use quorate_client::{
     Error, Operator,
     admin::RosterConsent,
-    board::{Board, CoolingOff, CoolingStage, Papers, Posted, Waiting},
+    board::{Board, CoolingOff, CoolingStage, Papers, Waiting},
     observe::{MAX_EXPLAINED, Scope},
-    ordering::feed::{DecisionKind, Fate},
 };
 use quorate_control::snapshot::Part;
-use quorate_types::{Action, Cluster, Hash, Order};
+use quorate_types::{Cluster, Hash};
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::timeout;
 
 #[derive(Debug, Args)]
@@ -36,25 +31,6 @@ pub(crate) struct OrderWaiting {
     /// Also list those that are vetoed, overtaken or in effect
     #[arg(long)]
     all: bool,
-}
-
-#[derive(Debug, Args)]
-#[command(group(ArgGroup::new("what").required(true).args(["order", "all", "end"])))]
-pub(crate) struct OrderVeto {
-    /// The ID of the order, or of its set
-    order: Option<String>,
-    /// Veto every order that waits now, and every order that is announced during --for
-    #[arg(long)]
-    all: bool,
-    /// How long --all lasts, at most 30d (default: 3d)
-    #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["order", "end"], value_parser = seconds)]
-    life: Option<u32>,
-    /// End your veto of everything; what it has stopped must be ordered again
-    #[arg(long)]
-    end: bool,
-    /// The reason, which the other operators read
-    #[arg(long, value_name = "TEXT", default_value = NO_REASON)]
-    reason: String,
 }
 
 #[derive(Debug, Args)]
@@ -74,255 +50,6 @@ pub(crate) async fn list(cx: &Context, args: &OrderWaiting) -> Result<List, Fail
     require_operator(&operator)?;
     List::read(&operator, |order| args.all || order.is_open()).await.map_err(Into::into)
 }
-
-pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failure> {
-    let operator = cx.operator()?;
-    let Some(id) = &args.order else {
-        let life = match args.life {
-            _ if args.end => 0,
-            Some(0) => return Err(Failure::usage("--for needs a time; --end ends a veto")),
-            life => life.unwrap_or(3 * DAY),
-        };
-        return Ok(sign_veto(&operator, None, &args.reason, life).await?.report());
-    };
-    let finder = ordering(&operator);
-    let (found, reasons) = tokio::join!(
-        Box::pin(finder.find_veto_targets(id)),
-        Box::pin(kept_reasons(&operator, args))
-    );
-    let (orders, before, mut board) = match found {
-        Err(Error::Invalid(_)) if !applied(&operator, id).await.is_empty() => {
-            let report = Report::new("", json!({ "done": false, "too_late": true }));
-            return Ok(report.ending(Some(Failure::usage(TOO_LATE))));
-        }
-        found => found.map_err(wrong_id)?,
-    };
-    // All are posted before any is checked, and one that fails does not spare the others.
-    let (mut posts, life) = (Vec::new(), Duration::from_secs(ORDER_VETO.into()));
-    for some in orders.chunks(VETOES_AT_ONCE) {
-        let reason = |order| reasons.get(order).unwrap_or(&args.reason);
-        let vetoes = some.iter().map(|order| operator.veto(Some(*order), reason(order), life));
-        posts.extend(join_all(vetoes).await);
-    }
-    let check_again = async {
-        let state = read_effect(&operator).await;
-        (Box::pin(veto_schedules(&operator, &state, &orders, &args.reason)).await, state)
-    };
-    // The first reading had little time, so it may lack nodes and orders.
-    board.retain(|_, reading| reading.silent.is_empty());
-    let seen = papers(orders.iter().filter_map(|order| before.order(order)));
-    let ((schedules, state), mut rows) =
-        tokio::join!(Box::pin(check_again), explain(&operator, seen, board));
-    let unseen = orders.iter().filter(|order| before.order(order).is_none());
-    rows.extend(
-        explain(&operator, papers(unseen.filter_map(|o| state.order(o))), Board::new()).await,
-    );
-    rows.retain(|order, _| state.order(order).is_some_and(|now| now.stage == CoolingStage::Vetoed));
-    tell_effect(rows);
-    let are_listed = orders.iter().all(|order| state.order(order).is_some());
-    let acting = if are_listed { Vec::new() } else { applied(&operator, id).await };
-    let mut results = Vec::new();
-    for (order, posted) in orders.into_iter().zip(posts) {
-        results.push(match posted {
-            Ok(posted) => check(&operator, posted, Some(order), &state, &acting).await,
-            Err(error) => Err(error.into()),
-        });
-    }
-    if results.len() > 1 {
-        eprintln!("{id} is a set: each of its {} waiting orders gets a veto", results.len());
-    }
-    results.extend(schedules);
-    let worst = results.into_iter().min_by_key(|result| result.as_ref().ok().map(rank));
-    Ok(worst.expect("a look-up that succeeds has found an order")?.report())
-}
-
-/// Reads what waits after a veto. If that fails, the result names no node as having answered.
-async fn read_effect(operator: &Operator) -> CoolingOff {
-    let read = operator.cooling_off().await;
-    read.inspect_err(|error| eprintln!("warning: cannot read what waits: {error}"))
-        .unwrap_or_default()
-}
-
-/// Fails a veto that may be too late at one of its holders, or may have left a move's schedule waiting.
-fn unchecked(posted: &Posted, state: &CoolingOff) -> Option<Failure> {
-    let unread = posted.holders.keys().filter(|node| !state.nodes.contains(node));
-    let unread = Vec::from_iter(unread.map(|node| format!("node {node}"))).join(", ");
-    let text =
-        format!("the veto is posted, but its effect could not be read at {unread}; repeat it");
-    (!unread.is_empty()).then(|| Failure::with_code(code::NO_QUORUM, text))
-}
-
-/// Tells what vetoes have stopped, and which losses they leave.
-fn tell_effect(stopped: BTreeMap<Hash, Vec<Row>>) {
-    let rows = stopped.into_values().flatten().filter(|row| row.outlasts_veto || row.wait > 0);
-    let (early, late): (Vec<_>, Vec<_>) = rows.partition(|row| row.outlasts_veto);
-    for (title, rows) in [("the veto stops:", late), ("it does not undo:", early)] {
-        if !rows.is_empty() {
-            eprintln!("{title}\n{}", render::diff::fields(&rows).join("\n"));
-        }
-    }
-}
-
-/// Sorts the worst outcome of several vetoes first.
-fn rank(outcome: &Outcome) -> (bool, bool) {
-    (outcome.ends().is_none(), !outcome.is_late)
-}
-
-/// Vetoes the schedules of versions that were to follow vetoed moves. They have a chain of their own,
-/// and would put the key's next versions on the very committee that the operator has refused.
-async fn veto_schedules(
-    operator: &Operator,
-    state: &CoolingOff,
-    vetoed: &[Hash],
-    reason: &str,
-) -> Vec<Result<Outcome, Failure>> {
-    let announced = |waiting: &Waiting| announced_order(waiting.posting.as_deref()?);
-    let stopped: Vec<Order> = (vetoed.iter().filter_map(|order| state.order(order)))
-        .filter(|waiting| state.is_vetoed(&waiting.order))
-        .filter_map(announced)
-        .collect();
-    let (mut results, life) = (Vec::new(), Duration::from_secs(ORDER_VETO.into()));
-    for waiting in &state.orders {
-        if waiting.is_open()
-            && !vetoed.contains(&waiting.order)
-            && announced(waiting).is_some_and(|next| stopped.iter().any(|o| follows(&next, o)))
-        {
-            let id = waiting.order.short();
-            eprintln!(
-                "order {id} takes the rotation schedule along with the move, and gets a veto too"
-            );
-            results.push(match operator.veto(Some(waiting.order), reason, life).await {
-                Ok(posted) => Outcome::from_posted(operator, posted).await,
-                Err(error) => Err(error.into()),
-            });
-        }
-    }
-    results
-}
-
-/// Returns whether an order is a schedule of versions that was drafted on top of a move of its key.
-fn follows(schedule: &Order, moved: &Order) -> bool {
-    let (Action::RotateKey(rotate), Action::Reshare(to)) = (&schedule.action, &moved.action) else {
-        return false;
-    };
-    // Epoch numbers grow along a key's chain.
-    rotate.create.name == to.name && rotate.create.first_number > to.first_number
-}
-
-/// Returns the orders with this ID that have taken effect. A freeze never waits for a veto.
-async fn applied(operator: &Operator, id: &str) -> Vec<Hash> {
-    let mut found = Box::pin(ordering(operator).find(id)).await.unwrap_or_default().decisions;
-    found.retain(|found| found.fate == Fate::Applied && found.kind != DecisionKind::Freeze);
-    found.iter().map(|found| found.id).collect()
-}
-
-/// Returns the reasons of this operator's vetoes, unless a new one is given. A veto replaces its
-/// author's earlier one.
-async fn kept_reasons(operator: &Operator, args: &OrderVeto) -> BTreeMap<Hash, String> {
-    if args.reason != NO_REASON {
-        return BTreeMap::new();
-    }
-    let Ok(Ok(state)) = timeout(FREEZE_LOOKUP, operator.cooling_off()).await else {
-        return BTreeMap::new();
-    };
-    let own = state.vetoes.into_iter().filter(|veto| veto.operator == operator.identity().public());
-    own.filter_map(|veto| Some((veto.order?, veto.reason))).collect()
-}
-
-/// Signs and posts a veto for `life` seconds, and checks that it came in time.
-pub(crate) async fn sign_veto(
-    operator: &Operator,
-    order: Option<Hash>,
-    reason: &str,
-    life: u32,
-) -> Result<Outcome, Failure> {
-    let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
-    if life == 0 {
-        warn_of_other_vetoes(operator).await;
-        return Outcome::from_posted(operator, posted).await;
-    }
-    let state = read_effect(operator).await;
-    let schedules = Box::pin(veto_schedules(operator, &state, order.as_slice(), reason)).await;
-    let mut outcome = check(operator, posted, order, &state, &[]).await?;
-    for further in schedules {
-        outcome = std::cmp::min_by_key(outcome, further?, rank);
-    }
-    if outcome.is_late { Err(Failure::new(TOO_LATE)) } else { Ok(outcome) }
-}
-
-async fn warn_of_other_vetoes(operator: &Operator) {
-    match operator.cooling_off().await {
-        Ok(state) => {
-            for veto in state.vetoes.iter().filter(|veto| veto.order.is_none()) {
-                let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
-                eprintln!("warning: {text}; only that operator can end it");
-                strict::note(code::PENDING, &text);
-            }
-        }
-        Err(error) => {
-            let text =
-                format!("cannot tell whether other operators still veto everything: {error}");
-            eprintln!("warning: {text}");
-            strict::note(code::NO_QUORUM, &text);
-        }
-    }
-}
-
-/// Reports a posted veto. `acting` are orders that are in effect, though `state` may not list them.
-async fn check(
-    operator: &Operator,
-    posted: Posted,
-    order: Option<Hash>,
-    state: &CoolingOff,
-    acting: &[Hash],
-) -> Result<Outcome, Failure> {
-    let unchecked = unchecked(&posted, state);
-    let outcome = Outcome::from_posted(operator, posted).await?.or_ending(unchecked);
-    if state.nodes.is_empty() && state.orders.is_empty() {
-        return Ok(outcome);
-    }
-    if let Some(order) = order.filter(|order| state.order(order).is_none()) {
-        if acting.contains(&order) {
-            // Scripts rely on 0 for a veto of what is not listed as waiting.
-            match outcome.ends() {
-                Some(_) => eprintln!("warning: {TOO_LATE}"),
-                None => strict::note(code::FAILED, TOO_LATE),
-            }
-            return Ok(outcome.late(None));
-        }
-        eprintln!(
-            "warning: no node shows that this order waits, and a veto stops only an order that has \
-             to; see quorate order waiting"
-        );
-    }
-    for waiting in state.orders.iter().filter(|waiting| order.is_none_or(|o| o == waiting.order)) {
-        if order.is_some() && waiting.stages.values().any(|stage| *stage == CoolingStage::Passed) {
-            return Ok(outcome.late(Some(Failure::new(TOO_LATE))));
-        }
-        if waiting.stage == CoolingStage::Passed && state.is_vetoed(&waiting.order) {
-            let id = waiting.order.short();
-            eprintln!(
-                "warning: some nodes applied order {id} despite its veto; see quorate order show {id}"
-            );
-        }
-        if waiting.is_open() {
-            eprintln!(
-                "warning: {}; a veto only delays its author's removal, and acts only at the nodes that have it",
-                waiting.line()
-            );
-        }
-    }
-    Ok(outcome)
-}
-
-const NO_REASON: &str = "no reason given";
-const TOO_LATE: &str =
-    "the veto is too late: nodes have applied the order; stop its use with quorate freeze";
-/// The most vetoes of a set that are posted concurrently.
-const VETOES_AT_ONCE: usize = 16;
-const DAY: u32 = 86_400;
-/// The life of a veto of one order, in seconds. No order lives longer.
-pub(crate) const ORDER_VETO: u32 = 30 * DAY;
 
 pub(crate) async fn resume(cx: &Context, args: &OrderResume) -> Result<Report, Failure> {
     let operator = cx.up_to_date().await?;

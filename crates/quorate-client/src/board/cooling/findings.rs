@@ -53,6 +53,9 @@ impl Waiting {
         let stage = match (self.stage, self.due_at) {
             (_, Some(at)) => format!("waits until {at}"),
             (Stage::Due, _) => "has waited, and is due".into(),
+            (Stage::Passed, _) if self.stages.values().any(|stage| *stage == Stage::Vetoed) => {
+                "has taken effect at some nodes, and is vetoed at others".into()
+            }
             (Stage::Passed, _) => "has taken effect".into(),
             (Stage::Vetoed, _) => "is vetoed".into(),
             _ if self.posting.as_ref().is_some_and(|p| p.posting().expires_at < now()) => {

@@ -92,10 +92,13 @@ impl Reports {
         highest.or(commonest).map(|order| order.hash)
     }
 
-    /// Returns whether an order has no veto. If it gives, a node that lacks it must have said so.
+    /// Returns whether an order has no veto, and follows none that a veto has stopped. If it gives, a
+    /// node that lacks it must have said so.
     fn is_clear(&self, order: &Candidate, vetoes: &Vetoes) -> bool {
         let lacks = |node| self.bases.get(node).is_some_and(|base| *base != order.hash);
-        !vetoes.orders.contains(&order.hash) && (!order.gives || vetoes.nodes.iter().any(lacks))
+        !vetoes.orders.contains(&order.hash)
+            && !self.is_stopped(order.predecessor, vetoes)
+            && (!order.gives || vetoes.nodes.iter().any(lacks))
     }
 
     /// Returns the order that can stand in for a vetoed one, with zeros for the initial value. It must
@@ -173,6 +176,14 @@ mod tests {
         assert_eq!(reports.choose(Some(&vetoes(&[], 2))), Some(NEW));
         assert_eq!(reports.choose(Some(&vetoes(&[], 1))), Some(OLD));
         assert_eq!(reports.choose(Some(&vetoes(&[NEW], 4))), Some(OLD));
+    }
+
+    #[test]
+    fn lone_order_falls_with_its_vetoed_predecessor() {
+        let (mut reports, between) = (reports(&[NEW, OLD, OLD, OLD]), Hash([3; 32]));
+        assert_eq!(reports.choose(Some(&vetoes(&[OLD], 4))), Some(NEW), "that veto was too late");
+        reports.believed[1].predecessor = between;
+        assert_eq!(reports.choose(Some(&vetoes(&[between], 4))), Some(OLD));
     }
 
     #[test]
