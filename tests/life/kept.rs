@@ -1262,6 +1262,12 @@ fn share_status_advises_an_ended_schedule() {
 }
 
 #[test]
+#[ignore = "long"]
+fn who_owns_omits_a_grant_that_a_fork_withholds() {
+    passes("withheld-grant");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -52,6 +52,26 @@ fn late_veto_says_so_in_an_outage() {
     assert!(stderr(&late).contains("too late"), "{}", stderr(&late));
 }
 
+#[test]
+#[ignore = "ci"]
+fn who_owns_omits_what_a_vetoed_order_has_withdrawn() {
+    let cluster = Cluster::of(3).threshold(2).operators(3).start();
+    let grant =
+        |claim| order(&cluster, &["key", "grant", "k", "--client", "client", "--claim", claim]);
+    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&grant("user=ada"));
+    ok(&order(&cluster, &["cooling-off", "set", "1h"]));
+    assert!(ok(&cluster.operator(&["who-owns", "k"])).contains("user=ada"));
+    ok(&carol(&cluster, &["order", "veto", &announced(&cluster, &grant("user=bob"))]));
+
+    assert_eq!(json(&carol(&cluster, &["who-owns", "k"]))["access"]["grants"], json!([]));
+    let page = cluster.home("k.html").display().to_string();
+    let report = cluster.operator(&["who-owns", "k", "--statement", &page]);
+    assert!(!ok(&report).contains("user=ada"), "{}", ok(&report));
+    assert!(stderr(&report).contains("the statement also lists"), "{}", stderr(&report));
+    ok(&cluster.operator(&["who-owns", "--verify", &page]));
+}
+
 /// Starts a cluster in which Ann's join has acted only at node 4. Returns it with the order's hash.
 fn join_at_one_node() -> (Cluster, String) {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();

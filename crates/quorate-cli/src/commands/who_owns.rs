@@ -10,6 +10,7 @@ mod sections;
 
 use self::{history::History, owners::Owners, sections::Section};
 use crate::{
+    commands::key::access,
     context::{Context, Reader},
     error::{Failure, code},
     io::{
@@ -25,7 +26,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{Client, Error, custody::Identities};
-use quorate_types::{CustodyError, Fingerprint, KeyCustody, VerifiedStatement};
+use quorate_types::{CustodyError, Fingerprint, KeyCustody, SetAccess, VerifiedStatement};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -55,10 +56,11 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         return Ok(verify(cx, args, file)?.report());
     }
     let name = args.key.as_deref().unwrap_or_default();
-    let Reader { client, operator } = cx.reader()?;
+    let reader = cx.reader()?;
+    let Reader { client, operator } = &reader;
     // This comes first, because it also brings the pins up to date that `Owners` reads.
     let custody = client.custody(name).await;
-    let owners = Owners::read(&client, name).await?;
+    let owners = Owners::read(client, name).await?;
     let custody = match custody {
         // The holders of a pinned key can be shown offline, and to a client without a grant.
         Err(error) if args.statement.is_none() && !matches!(error, Error::Verification { .. }) => {
@@ -67,31 +69,49 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         custody => custody?,
     };
     // The cluster has answered, so add the details and what the logs show.
-    let (history, identities) = tokio::join!(
-        Box::pin(History::read(&client, &custody, args.uses.into())),
+    let (access, history, identities) = tokio::join!(
+        Box::pin(access::served(&reader, &custody)),
+        Box::pin(History::read(client, &custody, args.uses.into())),
         Box::pin(identities::read(operator.as_ref(), &custody))
     );
     if let Some(file) = &args.statement {
-        write_statement(&client, &custody, &owners, &history, file)?;
+        write_statement(client, &custody, &owners, &history, file)?;
         let file = file.display();
         eprintln!("wrote {file}; to check it: quorate who-owns --verify FILE --fingerprint HEX");
+        if access != custody.access() {
+            eprintln!("warning: the statement also lists access that another order has withdrawn");
+        }
     }
     let receipts = match custody.state() {
         Some(state) => client.destruction_receipts(state).await?,
         None => Receipts::default(),
     };
-    Ok(CustodyReport { owners, details: Ok((custody, history, receipts, identities)) }.report())
+    Ok(CustodyReport {
+        owners,
+        details: Ok(Details { custody, access, history, receipts, identities }),
+    }
+    .report())
 }
 
 struct CustodyReport {
     owners: Owners,
     /// The facts that need the cluster, or the reason why they are unknown.
-    details: Result<(KeyCustody, History, Receipts, Identities), Error>,
+    details: Result<Details, Error>,
+}
+
+struct Details {
+    custody: KeyCustody,
+    /// The grants that the nodes serve, as far as the reader may ask them.
+    access: SetAccess,
+    history: History,
+    receipts: Receipts,
+    identities: Identities,
 }
 
 impl CustodyReport {
     fn first_engine(&self) -> Option<FirstEngine> {
-        self.owners.first_engine(self.details.as_ref().ok().and_then(|details| details.0.state()))
+        self.owners
+            .first_engine(self.details.as_ref().ok().and_then(|details| details.custody.state()))
     }
 }
 
@@ -100,7 +120,7 @@ impl Render for CustodyReport {
         let mut owners = self.owners.text();
         owners
             .extend(self.first_engine().and_then(|e| e.warning()).map(|line| format!("\n{line}")));
-        let (custody, history, receipts, identities) = match &self.details {
+        let Details { custody, access, history, receipts, identities } = match &self.details {
             Ok(details) => details,
             Err(error) => {
                 let owners = [vec![owners], self.owners.hybrid_lines()].concat().join("\n");
@@ -108,7 +128,7 @@ impl Render for CustodyReport {
             }
         };
         let destructions = Destruction::in_custody(custody, receipts);
-        let mut shown = sections::details(custody, now(), &destructions);
+        let mut shown = sections::details(custody, access, now(), &destructions);
         shown.push(identities::section(identities));
         shown.push(Section::list("Last uses", history.use_lines(custody)));
         shown.push(Section::list("Legal processes", history.legal_lines(custody)));
@@ -125,14 +145,14 @@ impl Render for CustodyReport {
         let engine = self.first_engine().as_ref().map(FirstEngine::json);
         let owners = joined([self.owners.json(), engine.into()]);
         let mut report = match &self.details {
-            Ok((custody, history, receipts, identities)) => {
+            Ok(Details { custody, access, history, receipts, identities }) => {
                 let destructions = Destruction::in_custody(custody, receipts);
                 let proof = json!({
                     "destructions": destructions.iter().map(Destruction::json).collect::<Value>(),
                     "identities": render::identities::json(identities, now()),
                     "signed_receipts": destruction::signed_json(&custody.cluster, receipts),
                 });
-                let details = json::details(custody, now(), Some(&destructions));
+                let details = json::details(custody, access, now(), Some(&destructions));
                 joined([owners, details, proof, history.json(custody)])
             }
             Err(error) => joined([owners, json!({ "unknown": error.to_string() })]),

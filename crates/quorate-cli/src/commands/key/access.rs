@@ -22,8 +22,8 @@ use quorate_client::{
     operator::ClientEntry,
 };
 use quorate_types::{
-    Action, Grantee, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose, Required,
-    Revised, SetAccess, group::GroupMember,
+    Action, Grantee, KeyCustody, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose,
+    Required, Revised, SetAccess, group::GroupMember,
 };
 use serde_json::{Value, json};
 use std::{
@@ -275,6 +275,23 @@ impl Checked {
             format!("  REVOKED       client {name}: its grant has no effect (key {client})")
         });
         doubts.chain(revoked).collect()
+    }
+}
+
+/// Returns a custody's grants without what forks, and waiting or vetoed orders, have withdrawn. It warns
+/// if that differs from their order.
+pub(crate) async fn served(reader: &Reader, custody: &KeyCustody) -> SetAccess {
+    let ordered = custody.access();
+    let base = custody.access_order().access().map(|_| custody.access_order().hash());
+    let effect = in_effect(reader, &Revised::Access(ordered.name.clone())).await;
+    match effect.value {
+        Some((Action::SetAccess(served), order))
+            if order == base && served.grants != ordered.grants =>
+        {
+            effect.lines.iter().for_each(|line| eprintln!("warning: {line}"));
+            SetAccess { grants: served.grants, ..ordered }
+        }
+        _ => ordered,
     }
 }
 

@@ -6,8 +6,8 @@ use crate::{
     render::{self, canaries, destruction::Destruction, hybrid::Seats},
 };
 use quorate_types::{
-    Exposure, Grantee, KeyCustody, Member, Millis, PartyName, VerifiedEpoch, VerifiedStatement,
-    exposure::Reach,
+    Exposure, Grantee, KeyCustody, Member, Millis, PartyName, SetAccess, VerifiedEpoch,
+    VerifiedStatement, exposure::Reach,
 };
 use serde_json::{Value, json};
 
@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 /// A statement has no receipts, and so no `destructions`.
 pub(super) fn details(
     custody: &KeyCustody,
+    access: &SetAccess,
     now: Millis,
     destructions: Option<&[Destruction]>,
 ) -> Value {
-    let access = custody.access();
     // A revocation leaves grants in their orders, so list the affected clients separately.
     let revoked = access.grants.iter().filter_map(|grant| match &grant.to {
         Grantee::Client { client, .. } if custody.is_revoked(client) => Some(client.to_string()),
@@ -37,7 +37,7 @@ pub(super) fn details(
     let order = custody.access_order();
     let whole_key = json!({
         "versions": versions.collect::<Value>(),
-        "access": render::access::json_of(&access),
+        "access": render::access::json_of(access),
         "revoked": revoked.collect::<Value>(),
         "decided_by": {
             "operators": custody.decided_by().iter().map(PartyName::as_str).collect::<Value>(),
@@ -70,7 +70,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Value {
             "key": verified.issuer.to_string(), "uses": verified.uses, "legal": verified.legal,
         },
     });
-    joined([ownership, details(custody, verified.at, None), own])
+    joined([ownership, details(custody, &custody.access(), verified.at, None), own])
 }
 
 fn version(custody: &KeyCustody, epoch: &VerifiedEpoch, now: Millis) -> Value {

@@ -11,7 +11,7 @@ use crate::render::{
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Committee, EpochPublic, Exposure, Grantee, KeyCustody, KeyVersion, Millis, PartyName,
-    VerifiedOrder, VerifiedStatement, version_deletion::by_time,
+    SetAccess, VerifiedOrder, VerifiedStatement, version_deletion::by_time,
 };
 
 /// A heading with rows, each a label (which may be empty) and a text.
@@ -96,7 +96,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
         holders(custody),
     ];
     sections.retain(|section| !section.rows.is_empty());
-    sections.extend(details(custody, verified.at, &[]));
+    sections.extend(details(custody, &custody.access(), verified.at, &[]));
     sections.push(Section::list("Last uses, according to the issuer", verified.uses.clone()));
     sections
         .push(Section::list("Legal processes, according to the issuer", verified.legal.clone()));
@@ -117,6 +117,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
 /// and so no `destructions`.
 pub(super) fn details(
     custody: &KeyCustody,
+    granted: &SetAccess,
     now: Millis,
     destructions: &[Destruction],
 ) -> Vec<Section> {
@@ -127,7 +128,7 @@ pub(super) fn details(
         older(custody, now, &gone),
         quantum(custody),
         declarations(custody, now),
-        access(custody, now, &gone),
+        access(custody, granted, now, &gone),
     ];
     sections.retain(|section| !section.rows.is_empty());
     sections
@@ -283,9 +284,9 @@ fn declarations(custody: &KeyCustody, now: Millis) -> Section {
     Section { title, rows: rows.collect() }
 }
 
-fn access(custody: &KeyCustody, now: Millis, gone: &[KeyVersion]) -> Section {
+fn access(custody: &KeyCustody, granted: &SetAccess, now: Millis, gone: &[KeyVersion]) -> Section {
     let mut rows = Vec::new();
-    for grant in &custody.access().grants {
+    for grant in &granted.grants {
         let terms = render::access::terms(grant, now);
         rows.push(match &grant.to {
             // A revocation overrides the terms of the grant.
