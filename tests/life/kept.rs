@@ -1268,6 +1268,12 @@ fn who_owns_omits_a_grant_that_a_fork_withholds() {
 }
 
 #[test]
+#[ignore = "long"]
+fn former_members_record_costs_no_proof() {
+    passes("former-member");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());
