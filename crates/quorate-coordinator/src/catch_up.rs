@@ -5,6 +5,7 @@ pub(crate) mod board;
 mod chains;
 mod inheritance;
 mod missed;
+mod outsiders;
 mod superseded;
 pub(crate) mod visits;
 pub(crate) mod watch;

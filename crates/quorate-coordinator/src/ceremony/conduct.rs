@@ -216,6 +216,8 @@ impl Ceremonies {
         let mut reported_at = Instant::now();
         let mut gate = BirthGate::new(self, order);
         let mut silence = self.silence(self.pace(deadline).patience);
+        let records = &self.directory.records;
+        let before = order.reshare().and_then(|to| records.cached(&to.name, to.version.get()));
         loop {
             conductor.expect_silence(silence.parties());
             // The conductor gets monotonic time, so a jump of the wall clock ends no step early.
@@ -236,6 +238,9 @@ impl Ceremonies {
                 self.remember(&silence);
                 // The nodes' stores have changed, so their peers should see their progress.
                 self.nodes.moved.notify_one();
+                if let (Some(before), Outcome::Moved { record, .. }) = (&before, outcome) {
+                    self.catch_up.inform_outsiders(&before.public().committee, record);
+                }
                 for Culprit { node, blame, .. } in culprits_of(outcome) {
                     let order = order.hash();
                     tracing::warn!(%order, %node, %blame, "a node broke a ceremony's rules");

@@ -184,7 +184,8 @@ impl KeyDirectory {
         version: u32,
         deadline: Deadline,
     ) -> Result<Arc<Known>, Fault> {
-        let (outcome, settled) = self.ask_records(read, name, version, deadline).await;
+        let nodes = self.nodes.all();
+        let (outcome, settled) = self.ask_records(read, &nodes, name, version, deadline).await;
         if let Some(key) = settled {
             return Ok(self.records.keep(key));
         }
@@ -256,10 +257,24 @@ impl KeyDirectory {
         is_own.then_some(Known { birth, newest: Some(newest), exports })
     }
 
-    /// Asks all nodes. Also returns the verified records, if a look-up has ended early with them.
+    /// Returns those of the `nodes` that say that they have a record of a key version.
+    pub(crate) async fn record_holders(
+        &self,
+        nodes: &[NodeIndex],
+        name: &KeyName,
+        version: u32,
+        deadline: Deadline,
+    ) -> Vec<NodeIndex> {
+        let (outcome, _) = self.ask_records(Read::Upkeep, nodes, name, version, deadline).await;
+        let holders = outcome.answers.into_iter().filter(|(_, shown)| shown.records.is_some());
+        holders.map(|(node, _)| node).collect()
+    }
+
+    /// Asks the nodes. Also returns the verified records, if a look-up has ended early with them.
     async fn ask_records(
         &self,
         read: Read,
+        nodes: &[NodeIndex],
         name: &KeyName,
         version: u32,
         deadline: Deadline,
@@ -286,8 +301,7 @@ impl KeyDirectory {
                 && self.are_settled(name, version, &outcome.answers, &mut verified);
             is_settled
         };
-        let nodes = self.nodes.all();
-        let outcome = self.nodes.pool.read_until(read, &nodes, deadline, call, check).await;
+        let outcome = self.nodes.pool.read_until(read, nodes, deadline, call, check).await;
         (outcome, verified.flatten().filter(|_| is_settled))
     }
 
