@@ -70,6 +70,12 @@ fn who_owns_omits_what_a_vetoed_order_has_withdrawn() {
     assert!(!ok(&report).contains("user=ada"), "{}", ok(&report));
     assert!(stderr(&report).contains("the statement also lists"), "{}", stderr(&report));
     ok(&cluster.operator(&["who-owns", "--verify", &page]));
+
+    let doubt = "the nodes have not confirmed these grants";
+    assert!(!stderr(&report).contains(doubt), "{}", stderr(&report));
+    let unasked = cluster.operator(&["--unproven", "who-owns", "k"]);
+    assert!(ok(&unasked).contains("user=ada"), "{}", ok(&unasked));
+    assert!(stderr(&unasked).contains(doubt), "{}", stderr(&unasked));
 }
 
 /// Starts a cluster in which Ann's join has acted only at node 4. Returns it with the order's hash.

@@ -279,19 +279,26 @@ impl Checked {
 }
 
 /// Returns a custody's grants without what forks, and waiting or vetoed orders, have withdrawn. It warns
-/// if that differs from their order.
+/// if that differs from their order, or if the nodes do not confirm the order.
 pub(crate) async fn served(reader: &Reader, custody: &KeyCustody) -> SetAccess {
     let ordered = custody.access();
     let base = custody.access_order().access().map(|_| custody.access_order().hash());
     let effect = in_effect(reader, &Revised::Access(ordered.name.clone())).await;
     match effect.value {
-        Some((Action::SetAccess(served), order))
-            if order == base && served.grants != ordered.grants =>
-        {
+        Some((Action::SetAccess(served), _)) if served.grants == ordered.grants => ordered,
+        Some((Action::SetAccess(served), order)) if order == base => {
             effect.lines.iter().for_each(|line| eprintln!("warning: {line}"));
             SetAccess { grants: served.grants, ..ordered }
         }
-        _ => ordered,
+        // A client may not ask.
+        None if effect.lines.is_empty() => ordered,
+        _ => {
+            let name = &ordered.name;
+            eprintln!(
+                "warning: the nodes have not confirmed these grants: quorate key access {name}"
+            );
+            ordered
+        }
     }
 }
 
