@@ -6,18 +6,22 @@
 use super::CatchUp;
 use crate::{nodes::postman::StepAnswer, timing};
 use quorate_ceremony::{RetireRequest, StepKind};
+use quorate_host::sync::lock;
 use quorate_rpc::Deadline;
-use quorate_types::{Committee, Format, KeyRecord, NodeIndex};
+use quorate_types::{EpochPublic, Format, KeyRecord, NodeIndex};
 use std::sync::Arc;
 
 impl CatchUp {
-    /// Delivers `record` in the background, if its committee differs from the one `before` it.
-    pub(crate) fn inform_outsiders(self: &Arc<Self>, before: &Committee, record: &KeyRecord) {
-        let after = &record.certificate.public.committee;
-        if (before.members(), before.threshold()) == (after.members(), after.threshold()) {
+    /// Delivers `record` in the background, unless it only refreshes the epoch `before` it.
+    pub(crate) fn inform_outsiders(self: &Arc<Self>, before: &EpochPublic, record: &KeyRecord) {
+        let after = &record.certificate.public;
+        let (old, new) = (&before.committee, &after.committee);
+        // A move that is finished on a second try starts from its own result.
+        let is_retry = before.epoch == after.epoch;
+        if !is_retry && (old.members(), old.threshold()) == (new.members(), new.threshold()) {
             return;
         }
-        let members = || before.members().iter().chain(after.members());
+        let members = || old.members().iter().chain(new.members());
         let cluster = self.nodes.cluster();
         let nodes = cluster.roster().nodes.iter();
         let outsiders = nodes.filter(|node| members().all(|m| m.identity != node.identity));
@@ -27,16 +31,22 @@ impl CatchUp {
         }
     }
 
+    /// Leaves the nodes that do not answer to the next comparison of all epochs.
     async fn replace_records(self: Arc<Self>, nodes: Vec<NodeIndex>, record: KeyRecord) {
         let deadline = || Deadline::after(timing::STEP_CALL_TIMEOUT);
         let public = &record.certificate.public;
         let (key, version) = (public.key.clone(), public.version.get());
         let request = RetireRequest { record, birth: None }.to_bytes();
-        for node in self.directory.record_holders(&nodes, &key, version, deadline()).await {
+        let answers = self.directory.has_record(&nodes, &key, version, deadline()).await;
+        lock(&self.unswept).extend(nodes.into_iter().filter(|node| !answers.contains_key(node)));
+        for (node, _) in answers.into_iter().filter(|(_, has_record)| *has_record) {
             let sent = self.nodes.postman.send(node, StepKind::Retire, request.clone(), deadline());
-            // A node that is away gets the record in its next catch-up.
-            if let StepAnswer::Fault { message, .. } = sent.await {
-                tracing::warn!(%node, %key, message, "a certificate was refused");
+            match sent.await {
+                StepAnswer::Done(_) => {}
+                StepAnswer::Fault { message, .. } => {
+                    tracing::warn!(%node, %key, message, "a certificate was refused");
+                }
+                StepAnswer::Unreachable(_) => lock(&self.unswept).extend([node]),
             }
         }
     }

@@ -239,7 +239,7 @@ impl Ceremonies {
                 // The nodes' stores have changed, so their peers should see their progress.
                 self.nodes.moved.notify_one();
                 if let (Some(before), Outcome::Moved { record, .. }) = (&before, outcome) {
-                    self.catch_up.inform_outsiders(&before.public().committee, record);
+                    self.catch_up.inform_outsiders(before.public(), record);
                 }
                 for Culprit { node, blame, .. } in culprits_of(outcome) {
                     let order = order.hash();

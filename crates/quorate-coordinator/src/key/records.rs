@@ -257,17 +257,16 @@ impl KeyDirectory {
         is_own.then_some(Known { birth, newest: Some(newest), exports })
     }
 
-    /// Returns those of the `nodes` that say that they have a record of a key version.
-    pub(crate) async fn record_holders(
+    /// Returns, for each of the `nodes` that answers, whether it has a record of a key version.
+    pub(crate) async fn has_record(
         &self,
         nodes: &[NodeIndex],
         name: &KeyName,
         version: u32,
         deadline: Deadline,
-    ) -> Vec<NodeIndex> {
+    ) -> BTreeMap<NodeIndex, bool> {
         let (outcome, _) = self.ask_records(Read::Upkeep, nodes, name, version, deadline).await;
-        let holders = outcome.answers.into_iter().filter(|(_, shown)| shown.records.is_some());
-        holders.map(|(node, _)| node).collect()
+        outcome.answers.into_iter().map(|(node, shown)| (node, shown.records.is_some())).collect()
     }
 
     /// Asks the nodes. Also returns the verified records, if a look-up has ended early with them.
