@@ -165,6 +165,10 @@ fn withdrawal_at_one_node_fails_and_still_spreads() {
         assert!(!shown.contains("REVOKED"), "{shown}");
     }
 
+    let owned = stderr(&run(&cluster, "operator-1", "who-owns k"));
+    assert!(owned.contains("warning: order "), "{owned}");
+    assert!(owned.contains("warning: the revocation of mallory"), "{owned}");
+
     let listed = stderr(&run(&cluster, "operator-1", "client list"));
     assert!(listed.contains("too few nodes confirm 2 withdrawals"), "{listed}");
 
