@@ -1274,6 +1274,12 @@ fn former_members_record_costs_no_proof() {
 }
 
 #[test]
+#[ignore = "long"]
+fn client_that_a_recovery_revokes_is_frozen_by_its_key() {
+    passes("freeze-after-signed-revocation");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

@@ -129,6 +129,10 @@ impl Life {
                 let what = match target {
                     Target::All => "all".into(),
                     Target::Key(name) => format!("key {name}"),
+                    // A recovery obeys a revocation that was only signed, which frees the name.
+                    Target::Client(party) if self.model.may_have_revoked_clients() => {
+                        format!("client {}", identity(party).split_once('=').expect("NAME=KEY").1)
+                    }
                     Target::Client(party) => format!("client {party}"),
                     Target::Dealings(node) => format!("dealings {node}"),
                 };

@@ -113,6 +113,11 @@ impl Model {
             .is_some_and(|r| matches!(r.next, Phase::Sign | Phase::Deal | Phase::Run))
     }
 
+    /// Returns whether an unconfirmed recovery may have found a revocation that the model lacks.
+    pub(crate) fn may_have_revoked_clients(&self) -> bool {
+        self.recovery.is_some() && self.doubts.contains(&Subject::Clients)
+    }
+
     /// Returns whether a step can come between the stages of a recovery.
     pub(super) fn fits_recovery(&self, recovery: &Recovery, step: Step) -> bool {
         let has_servers = !matches!(recovery.next, Phase::Sign | Phase::Deal);
