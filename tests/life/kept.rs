@@ -1280,6 +1280,12 @@ fn client_that_a_recovery_revokes_is_frozen_by_its_key() {
 }
 
 #[test]
+#[ignore = "long"]
+fn renewal_waits_for_the_node_that_completes_the_majority() {
+    passes("renewal-at-a-bare-majority");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

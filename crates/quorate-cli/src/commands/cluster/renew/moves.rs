@@ -67,6 +67,9 @@ pub(super) async fn finish(
     args: &ClusterRenew,
     known: u32,
 ) -> Result<Report, Failure> {
+    if operator.cluster().roster().version > known {
+        told(operator, "waiting for most nodes to answer", await_majority(operator, args)).await?;
+    }
     let mut identities = read_identities(operator).await?;
     let (cluster, mut run) = (operator.cluster(), Run::default());
     if !cluster.departed().is_empty() {
@@ -152,6 +155,29 @@ async fn carry_out(
         run.failures.push(failure.reworded(|why| format!("{key}: {why}")));
     }
     Ok(run)
+}
+
+/// Waits until the keys can be read. If others are away, that needs the node that is just switching.
+async fn await_majority(operator: &Operator, args: &ClusterRenew) -> Result<(), Failure> {
+    let end = Instant::now() + RENEWAL_WAIT;
+    loop {
+        // The next steps have their own errors, and may need no coordinator.
+        let Ok(nodes) = operator.status().await.map(|status| status.nodes) else { return Ok(()) };
+        let answering = nodes.iter().filter(|node| node.reachable).count();
+        if 2 * answering > nodes.len() {
+            return Ok(());
+        }
+        if Instant::now() >= end {
+            let text = format!(
+                "the roster is submitted, but only {answering} of {} nodes answer, so no key has \
+                 moved: see quorate cluster status. To continue, run: {}",
+                nodes.len(),
+                args.command()
+            );
+            return Err(Failure::with_code(code::NO_QUORUM, text));
+        }
+        sleep(RENEWAL_POLL_INTERVAL).await;
+    }
 }
 
 /// Waits until the nodes serve that have taken over from a former identity. A move without them would
