@@ -1286,6 +1286,18 @@ fn renewal_waits_for_the_node_that_completes_the_majority() {
 }
 
 #[test]
+#[ignore = "long"]
+fn renewal_of_a_later_version_overtakes_a_waiting_move() {
+    passes("resumed-renewal-overtakes-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn repeated_order_of_a_renewal_keeps_a_waiting_move() {
+    passes("resumed-renewal-keeps-move");
+}
+
+#[test]
 fn kept_steps_are_possible() {
     for file in fs::read_dir(kept_steps()).unwrap() {
         let (file, mut model) = (file.unwrap().path(), model::Model::new());

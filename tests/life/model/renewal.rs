@@ -265,10 +265,9 @@ impl Model {
             (mandate.is_stranded, mandate.signers) = (false, signers.into());
         }
         // A key's new order overtakes the move that waits.
-        let lacking = self.living().filter(|(.., version)| version.replaced.count() > 0);
-        let moved = lacking.filter(|(name, ..)| !self.keys[name].is_move_ordered);
+        let moved = self.keys.keys().filter(|name| self.gets_new_order(**name));
         let overtaken =
-            Vec::from_iter(moved.flat_map(|(name, ..)| self.rivals(Decision::Refresh(name))));
+            Vec::from_iter(moved.flat_map(|name| self.rivals(Decision::Refresh(*name))));
         self.waiting.retain(|waiting| !overtaken.contains(&waiting.decision));
         for key in self.keys.values_mut() {
             key.is_move_ordered = true;
@@ -284,6 +283,17 @@ impl Model {
             }
         }
         self.revive_schedules();
+    }
+
+    /// Returns whether a renewal adds an order to a key's chain. It repeats an order that has failed,
+    /// and submits that of the next version only when this one is carried out.
+    fn gets_new_order(&self, name: Name) -> bool {
+        let lacking = self.living().filter(|(key, _, v)| *key == name && v.replaced.count() > 0);
+        match (lacking.count(), self.keys[&name].is_move_ordered) {
+            (0, _) | (1, true) => false,
+            (_, true) => self.movable().any(|(key, _)| key == name),
+            (_, false) => true,
+        }
     }
 
     /// A renewal may take along a schedule from before a recovery.
