@@ -7,10 +7,10 @@ mod own_nodes;
 pub(crate) mod owners;
 mod page;
 mod sections;
+pub(crate) mod served;
 
-use self::{history::History, owners::Owners, sections::Section};
+use self::{history::History, owners::Owners, sections::Section, served::Served};
 use crate::{
-    commands::key::access,
     context::{Context, Reader},
     error::{Failure, code},
     io::{
@@ -26,7 +26,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{Client, Error, custody::Identities};
-use quorate_types::{CustodyError, Fingerprint, KeyCustody, SetAccess, VerifiedStatement};
+use quorate_types::{CustodyError, Fingerprint, KeyCustody, VerifiedStatement};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -69,16 +69,17 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         custody => custody?,
     };
     // The cluster has answered, so add the details and what the logs show.
-    let (access, history, identities) = tokio::join!(
-        Box::pin(access::served(&reader, &custody)),
+    let (served, history, identities) = tokio::join!(
+        Box::pin(Served::read(client, operator.as_ref(), &custody)),
         Box::pin(History::read(client, &custody, args.uses.into())),
         Box::pin(identities::read(operator.as_ref(), &custody))
     );
+    served.doubts.iter().for_each(|doubt| eprintln!("warning: {doubt}"));
     if let Some(file) = &args.statement {
         write_statement(client, &custody, &owners, &history, file)?;
         let file = file.display();
         eprintln!("wrote {file}; to check it: quorate who-owns --verify FILE --fingerprint HEX");
-        if access != custody.access() {
+        if served.access != custody.access() {
             eprintln!("warning: the statement also lists access that another order has withdrawn");
         }
     }
@@ -88,7 +89,7 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
     };
     Ok(CustodyReport {
         owners,
-        details: Ok(Details { custody, access, history, receipts, identities }),
+        details: Ok(Details { custody, served, history, receipts, identities }),
     }
     .report())
 }
@@ -101,8 +102,7 @@ struct CustodyReport {
 
 struct Details {
     custody: KeyCustody,
-    /// The grants that the nodes serve, as far as the reader may ask them.
-    access: SetAccess,
+    served: Served,
     history: History,
     receipts: Receipts,
     identities: Identities,
@@ -120,7 +120,7 @@ impl Render for CustodyReport {
         let mut owners = self.owners.text();
         owners
             .extend(self.first_engine().and_then(|e| e.warning()).map(|line| format!("\n{line}")));
-        let Details { custody, access, history, receipts, identities } = match &self.details {
+        let Details { custody, served, history, receipts, identities } = match &self.details {
             Ok(details) => details,
             Err(error) => {
                 let owners = [vec![owners], self.owners.hybrid_lines()].concat().join("\n");
@@ -128,7 +128,7 @@ impl Render for CustodyReport {
             }
         };
         let destructions = Destruction::in_custody(custody, receipts);
-        let mut shown = sections::details(custody, access, now(), &destructions);
+        let mut shown = sections::details(custody, &served.access, now(), &destructions);
         shown.push(identities::section(identities));
         shown.push(Section::list("Last uses", history.use_lines(custody)));
         shown.push(Section::list("Legal processes", history.legal_lines(custody)));
@@ -145,14 +145,15 @@ impl Render for CustodyReport {
         let engine = self.first_engine().as_ref().map(FirstEngine::json);
         let owners = joined([self.owners.json(), engine.into()]);
         let mut report = match &self.details {
-            Ok(Details { custody, access, history, receipts, identities }) => {
+            Ok(Details { custody, served, history, receipts, identities }) => {
                 let destructions = Destruction::in_custody(custody, receipts);
                 let proof = json!({
                     "destructions": destructions.iter().map(Destruction::json).collect::<Value>(),
                     "identities": render::identities::json(identities, now()),
                     "signed_receipts": destruction::signed_json(&custody.cluster, receipts),
+                    "unproven": served.doubts,
                 });
-                let details = json::details(custody, access, now(), Some(&destructions));
+                let details = json::details(custody, &served.access, now(), Some(&destructions));
                 joined([owners, details, proof, history.json(custody)])
             }
             Err(error) => joined([owners, json!({ "unknown": error.to_string() })]),

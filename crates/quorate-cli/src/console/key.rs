@@ -2,7 +2,7 @@
 
 use super::{sources::Sources, uses};
 use crate::{
-    commands::who_owns::owners::Owners,
+    commands::who_owns::{owners::Owners, served::Served},
     io::output::joined,
     render::{
         self,
@@ -38,6 +38,9 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
     };
     let receipts = client.destruction_receipts(&state.state).await?;
     let destructions = Destruction::in_custody(&custody, &receipts);
+    let is_destroyed = state.is_destroyed() && !destructions.iter().any(|d| d.is_outstanding);
+    let operator = Some(&*sources.operator).filter(|_| sources.is_operator);
+    let served = Box::pin(Served::read(client, operator, &custody)).await;
     let cluster = client.cluster();
     let public = custody.epoch().public();
     let exposure = Exposure::new(cluster.roster(), &public.committee);
@@ -59,10 +62,10 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         "suite": public.scheme().to_string(), "threshold": public.committee.threshold().get(),
         "holders": holders.collect::<Vec<_>>(),
         "coalitions": exposure.coalition_sentence(), "losses": exposure.loss_sentence(),
-        "state": state_json(&state.state), "destroyed": state.is_destroyed(),
+        "state": state_json(&state.state), "destroyed": is_destroyed,
         "exported": custody.orders.iter().any(|order| order.export().is_some()),
-        "confirmed": custody.confirmed_at().is_some(),
-        "grants": custody.access().grants.iter().map(|g| grant(g, &custody)).collect::<Vec<_>>(),
+        "confirmed": custody.confirmed_at().is_some(), "unproven": served.doubts,
+        "grants": served.access.grants.iter().map(|g| grant(g, &custody)).collect::<Vec<_>>(),
         "decided_by": custody.decided_by().iter().map(PartyName::as_str).collect::<Vec<_>>(),
         "versions": custody.versions.iter().rev().map(|v| version(v, &destructions)).collect::<Vec<_>>(),
         "uses": last, "backup": backup(&backups, &custody),

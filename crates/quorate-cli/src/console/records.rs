@@ -3,6 +3,7 @@
 use crate::{
     commands::order::history::entries,
     io::output::joined,
+    ordering::revision::list_doubt,
     render::{self, history::Entry, roster_history},
     time::now,
 };
@@ -37,8 +38,9 @@ pub(super) async fn clients(operator: &Operator) -> Result<Value, Error> {
     let orders = AccessOrders::all(operator).await?;
     let (mut clients, groups) = (orders.clients(), orders.groups());
     clients.sort_by(|a, b| (a.revoked, &a.name).cmp(&(b.revoked, &b.name)));
+    let doubt = Box::pin(list_doubt(operator, &orders.0)).await;
     Ok(json!({
-        "at": now().0,
+        "at": now().0, "unproven": doubt.as_slice(),
         "clients": clients.iter().map(|entry| client(entry, &groups)).collect::<Value>(),
         "groups": groups.iter().map(render::access::group_json).collect::<Value>(),
     }))

@@ -11,7 +11,7 @@ use crate::{
     timing::NAME_LOOKUP_TIMEOUT,
 };
 use quorate_board::cooling::announced_order;
-use quorate_client::{Operator, PublicKey, operator::Current};
+use quorate_client::{Client, Operator, PublicKey, operator::Current};
 use quorate_types::{Action, Hash, Order, Revised, VerifiedOrder, history::Topic};
 use tokio::time::timeout;
 
@@ -113,6 +113,9 @@ impl Revision {
     }
 }
 
+/// The doubt of a report whose order about a key's state is not the one that the nodes sign.
+pub(crate) const OTHER_STATE: &str = "the nodes sign another state than the one that is shown here";
+
 /// What the nodes sign about a subject, for a report.
 #[derive(Default)]
 pub(crate) struct InEffect {
@@ -124,8 +127,17 @@ pub(crate) struct InEffect {
 
 /// Asks the nodes for a subject's value, and whether enough of them hold it.
 pub(crate) async fn in_effect(reader: &Reader, subject: &Revised) -> InEffect {
-    let Some(operator) = reader.operator.as_ref().filter(|o| !o.accepts_unproven()) else {
-        let is_operator = reader.client.cluster().roster().is_operator(&reader.client.identity());
+    ask_nodes(&reader.client, reader.operator.as_ref(), subject).await
+}
+
+/// Does [`in_effect`] for a caller that has no [`Reader`].
+pub(crate) async fn ask_nodes(
+    client: &Client,
+    operator: Option<&Operator>,
+    subject: &Revised,
+) -> InEffect {
+    let Some(operator) = operator.filter(|o| !o.accepts_unproven()) else {
+        let is_operator = client.cluster().roster().is_operator(&client.identity());
         let text = "with --direct or --unproven the nodes are not asked to sign this";
         return InEffect {
             value: None,
@@ -158,25 +170,30 @@ pub(crate) async fn revocation_doubt(operator: &Operator, client: PublicKey) -> 
 
 /// Warns if a list that rests on these orders may show access as ended where it is not.
 pub(crate) async fn warn_of_unproven(operator: &Operator, orders: &[VerifiedOrder]) {
+    if let Some(doubt) = list_doubt(operator, orders).await {
+        eprintln!("warning: UNPROVEN: {doubt}");
+    }
+}
+
+/// Returns the reason for [`warn_of_unproven`], if there is one.
+pub(crate) async fn list_doubt(operator: &Operator, orders: &[VerifiedOrder]) -> Option<String> {
     const SHOWN: usize = 5;
     let is_operator = operator.cluster().roster().is_operator(&operator.identity().public());
     if !is_operator || operator.accepts_unproven() {
-        return;
+        return None;
     }
     match operator.unproven_withdrawals(orders).await {
-        Ok(orders) if orders.is_empty() => {}
+        Ok(orders) if orders.is_empty() => None,
         Ok(orders) => {
             let named: Vec<_> = orders.iter().take(SHOWN).map(Hash::short).collect();
-            eprintln!(
-                "warning: UNPROVEN: too few nodes confirm {}, so clients may have access that this \
-                 list does not show. See `quorate order show` for {}",
+            Some(format!(
+                "too few nodes confirm {}, so clients may have access that this list does not \
+                 show. See `quorate order show` for {}",
                 count(orders.len(), "withdrawal", "withdrawals"),
                 named.join(", ")
-            );
+            ))
         }
-        Err(error) => {
-            eprintln!("warning: UNPROVEN: the nodes have not confirmed this list: {error}")
-        }
+        Err(error) => Some(format!("the nodes have not confirmed this list: {error}")),
     }
 }
 

@@ -20,6 +20,8 @@ pub(crate) struct Destruction {
     pub(crate) version: KeyVersion,
     /// Whether the members without a receipt are too few to use it.
     pub(crate) is_proven: bool,
+    /// Whether enough of today's nodes to use it still owe their receipts.
+    pub(crate) is_outstanding: bool,
     holders: Vec<Holder>,
 }
 
@@ -59,9 +61,11 @@ impl Destruction {
             let owes = |h: &&Holder| h.destroyed_at.is_none();
             let left =
                 holders.iter().filter(owes).filter(|h| committee.members().contains(&h.member));
-            let is_proven = left.count() < committee.threshold().as_usize();
+            let threshold = committee.threshold().as_usize();
+            let is_outstanding = left.clone().filter(|h| h.is_in_roster).count() >= threshold;
+            let is_proven = left.count() < threshold;
             let has_begun = *ordered <= now() || !holders.iter().all(|h| owes(&h));
-            has_begun.then_some(Self { version, is_proven, holders })
+            has_begun.then_some(Self { version, is_proven, is_outstanding, holders })
         };
         epochs.filter_map(of).collect()
     }

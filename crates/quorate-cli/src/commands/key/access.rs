@@ -22,8 +22,8 @@ use quorate_client::{
     operator::ClientEntry,
 };
 use quorate_types::{
-    Action, Grantee, KeyCustody, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose,
-    Required, Revised, SetAccess, group::GroupMember,
+    Action, Grantee, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose, Required,
+    Revised, SetAccess, group::GroupMember,
 };
 use serde_json::{Value, json};
 use std::{
@@ -275,39 +275,6 @@ impl Checked {
             format!("  REVOKED       client {name}: its grant has no effect (key {client})")
         });
         doubts.chain(revoked).collect()
-    }
-}
-
-/// Returns a custody's grants without what forks, and waiting or vetoed orders, have withdrawn. It warns
-/// if that differs from their order, or if the nodes do not confirm the order or a grantee's revocation.
-pub(crate) async fn served(reader: &Reader, custody: &KeyCustody) -> SetAccess {
-    let ordered = custody.access();
-    let base = custody.access_order().access().map(|_| custody.access_order().hash());
-    let effect = in_effect(reader, &Revised::Access(ordered.name.clone())).await;
-    for grant in &ordered.grants {
-        if let (Some(operator), Grantee::Client { client, name }) = (&reader.operator, &grant.to)
-            && custody.is_revoked(client)
-            && let Some(doubt) = revocation_doubt(operator, *client).await
-        {
-            eprintln!("warning: the revocation of {name}: {doubt}");
-        }
-    }
-    match effect.value {
-        Some((Action::SetAccess(served), order))
-            if order == base || served.grants == ordered.grants =>
-        {
-            effect.lines.iter().for_each(|line| eprintln!("warning: {line}"));
-            SetAccess { grants: served.grants, ..ordered }
-        }
-        // A client may not ask.
-        None if effect.lines.is_empty() => ordered,
-        _ => {
-            let name = &ordered.name;
-            eprintln!(
-                "warning: the nodes have not confirmed these grants: quorate key access {name}"
-            );
-            ordered
-        }
     }
 }
 

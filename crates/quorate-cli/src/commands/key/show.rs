@@ -18,7 +18,7 @@ use crate::{
         destination::is_terminal,
         output::{Render, Report, joined},
     },
-    ordering::revision::in_effect,
+    ordering::revision::{OTHER_STATE, in_effect},
     render::{
         self,
         destruction::{self, Destruction, Receipts},
@@ -39,8 +39,6 @@ use quorate_client::{
 use quorate_types::{Cluster, Grantee, KeyGrant, KeyVersion, Revised, SetAccess};
 use serde_json::{Value, json};
 use std::{io::Write, sync::Arc};
-
-const OTHER_STATE: &str = "the nodes sign another state than the one that is shown here";
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct KeyShow {
@@ -374,7 +372,8 @@ impl ShowReport {
 
     fn standing(&self, version: &Key) -> &'static str {
         let number = version.version();
-        if let Some(deletion) = self.state.as_ref().and_then(|state| state.deletion_of(number)) {
+        let deletion = self.state.as_ref().and_then(|s| s.deletion_of(&self.cluster, number));
+        if let Some(deletion) = deletion {
             deletion
         } else if self.state.as_ref().is_some_and(|s| s.reported.state.disabled.has(number)) {
             "disabled"
@@ -506,8 +505,11 @@ impl State {
     }
 
     /// Names the stage of a version's own deletion, if operators have ordered one.
-    fn deletion_of(&self, version: KeyVersion) -> Option<&'static str> {
-        let is_destroyed = self.receipts.1.iter().any(|receipt| receipt.of(version).is_some());
+    fn deletion_of(&self, cluster: &Cluster, version: KeyVersion) -> Option<&'static str> {
+        let has_receipt = self.receipts.1.iter().any(|receipt| receipt.of(version).is_some());
+        let epoch = self.deleted.iter().map(Key::public).filter(|epoch| epoch.version == version);
+        let found = Destruction::list(cluster, &self.reported.state, &self.receipts, epoch);
+        let is_destroyed = has_receipt && !found.iter().any(|found| found.is_outstanding);
         let stage = if is_destroyed { "destroyed" } else { "pending-deletion" };
         self.reported.state.version_deletions().get(&version).map(|_| stage)
     }

@@ -91,7 +91,7 @@ export function key(state, feed, parameters) {
   ];
 }
 
-function cautions({ state, confirmed, destroyed, exported, versions, backup, seats, owner }) {
+function cautions({ state, confirmed, unproven, destroyed, exported, versions, backup, seats, owner }) {
   const outside = "Whoever has that copy can use the key alone, and no node logs it.";
   const waysAround = [
     versions.some((version) => version.imported) && `This key was imported. ${outside}`,
@@ -100,6 +100,7 @@ function cautions({ state, confirmed, destroyed, exported, versions, backup, sea
   ];
   return [
     !confirmed && "Too few nodes confirm that these records are the newest. A later change may be missing.",
+    ...unproven.map((doubt) => `Unproven: ${doubt}.`),
     destroyed && "This key is destroyed at the nodes.",
     !destroyed && state.deletion && ["This key will be destroyed at the nodes ", time(state.deletion), "."],
     ...(state.deletion ? backup.deletion.map((line) => `Backup: ${line}.`) : []),

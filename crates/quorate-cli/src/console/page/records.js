@@ -54,7 +54,7 @@ export function history(_state, feed, parameters) {
 }
 
 export function clients(state, feed, parameters) {
-  const { clients, groups } = feed.data ?? {};
+  const { clients, groups, unproven = [] } = feed.data ?? {};
   const text = ({ name, key, groups, grants, revoked }) =>
     [name, key, revoked ? "revoked" : "active", ...groups, ...grants.map((grant) => grant.key)].join(" ");
   const found = matching(clients, parameters, text);
@@ -64,6 +64,7 @@ export function clients(state, feed, parameters) {
     search(parameters, "Search clients", "Name, public key, group or state"),
     card(
       { id: "clients", title: clients ? tally(found, clients, "client") : "Clients", trust: verified(), feeds: [feed] },
+      unproven.map((doubt) => h("p.notice.warn", `Unproven: ${doubt}.`)),
       rows && (rows.length > 0 ? table(["Client", "Keys", "Groups", "State"], rows) : empty("No client matches.")),
       found?.length > SHOWN && empty(`The first ${SHOWN} are shown. Search for the others.`),
     ),
