@@ -1251,6 +1251,12 @@ fn paused_backups_are_renewed_at_a_new_node() {
 
 #[test]
 #[ignore = "long"]
+fn a_plan_renews_paused_backups_at_a_new_node() {
+    passes("backups-planned-at-newcomer");
+}
+
+#[test]
+#[ignore = "long"]
 fn a_newcomer_of_a_cluster_without_keys_needs_a_majority() {
     passes("newcomer-without-keys");
 }

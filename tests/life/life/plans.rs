@@ -156,7 +156,7 @@ impl Life {
     /// Strict mode also fails for a difference that no plan mends. If `plan` confirms that, it is done.
     fn apply_as(&self, signer: usize) -> Ran {
         let home = &self.homes(None)[signer];
-        let mut ran = self.world.quorate(home, &format!("apply {FILE} --yes"));
+        let mut ran = self.submit_to_all(home, &format!("apply {FILE} --yes"));
         if ran.is_open()
             && ran.json()["stage"] != "open"
             && self.world.quorate(home, &format!("plan {FILE} --check")).code == DRIFT
