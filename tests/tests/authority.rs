@@ -5,6 +5,7 @@
 
 use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use quorate_types::{CiphertextHeader, Format, Reader};
+use serde_json::json;
 use std::{
     process::{Command, Output},
     time::Duration,
@@ -206,6 +207,23 @@ fn who_owns_doubts_a_revocation_that_a_quorum_has_missed() {
     let owned = run(&cluster, "operator-1", "who-owns k");
     assert!(ok(&owned).contains("REVOKED"), "{}", ok(&owned));
     assert!(stderr(&owned).contains("warning: the revocation of client"), "{}", stderr(&owned));
+}
+
+#[test]
+#[ignore = "ci"]
+fn who_owns_doubts_a_disabling_that_a_quorum_has_missed() {
+    let mut cluster = Cluster::of(4).threshold(2).start();
+    cluster.key("k");
+    ok(&run(&cluster, "operator-1", "key describe k --tag team=payroll"));
+    let report = |cluster: &Cluster| run(cluster, "operator-1", "--output json who-owns k");
+    eventually("the state is proven", || json(&report(&cluster))["unproven"] == json!([]));
+
+    (3..=4).for_each(|node| cluster.kill(node));
+    assert_eq!(run(&cluster, "operator-1", "key disable k").status.code(), Some(4));
+    let owned = report(&cluster);
+    assert_eq!(json(&owned)["versions"][0]["disabled"], true);
+    assert!(json(&owned)["unproven"].to_string().contains("the key's state"), "{}", ok(&owned));
+    assert!(stderr(&owned).contains("warning: the key's state"), "{}", stderr(&owned));
 }
 
 #[test]

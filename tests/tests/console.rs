@@ -36,6 +36,24 @@ fn console_guards_its_data_and_admits_staleness() {
     operator.wait(|feeds| feeds["nodes"]["state"] == "fresh");
 }
 
+#[test]
+#[ignore = "ci"]
+fn console_doubts_withdrawals_that_a_quorum_has_missed() {
+    let mut cluster = Cluster::of(4).threshold(2).start();
+    cluster.key("payroll");
+    let console = Console::start(&cluster, "operator-1");
+    let doubts = |path: &str| console.get(path).1["unproven"].to_string();
+    assert_eq!([doubts("/api/key?name=payroll"), doubts("/api/clients")], ["[]", "[]"]);
+
+    (3..=4).for_each(|node| cluster.kill(node));
+    assert_eq!(cluster.operator(&["client", "revoke", "client", "--yes"]).status.code(), Some(4));
+    assert_eq!(cluster.operator(&["key", "disable", "payroll"]).status.code(), Some(4));
+    let key = doubts("/api/key?name=payroll");
+    assert!(key.contains("the revocation of client") && key.contains("the key's state"), "{key}");
+    let clients = doubts("/api/clients");
+    assert!(clients.contains("too few nodes confirm 1 withdrawal"), "{clients}");
+}
+
 fn guards_refuse_strangers(console: &Console, other_token: &str) {
     assert!(console.address.starts_with("127.0.0.1:"));
     let host: &str = &format!("Host: {}", console.address);

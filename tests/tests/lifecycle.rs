@@ -358,3 +358,29 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     assert!(!status().contains("older versions"), "{}", status());
     decrypts(&cluster, &second);
 }
+
+#[test]
+#[ignore = "ci"]
+fn version_is_not_destroyed_while_a_quorum_keeps_it() {
+    let mut cluster = Cluster::of(5).threshold(2).clocks().start();
+    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    ok(&cluster.operator(&["key", "rotate", "demo"]));
+    let delete = ["key", "schedule-deletion", "demo", "--version", "1", "--after", "1h", "--yes"];
+    ok(&cluster.operator(&delete));
+
+    (4..=5).for_each(|node| cluster.kill(node));
+    cluster.pass(Duration::from_secs(3660));
+    // This confirms the deletion in place of the silent members.
+    refused(&cluster.operator(&delete), 4);
+    cluster.pass(Duration::from_secs(3660));
+    eventually("the three others sign their receipts", || {
+        show(&cluster, "demo")["state"]["version_receipts"].as_array().unwrap().len() == 3
+    });
+    assert_eq!(show(&cluster, "demo")["versions"][0]["state"], "pending-deletion");
+
+    (4..=5).for_each(|node| cluster.start_node(node));
+    eventually("the last holders destroy it", || {
+        cluster.pass(Duration::from_secs(600));
+        show(&cluster, "demo")["versions"][0]["state"] == "destroyed"
+    });
+}
