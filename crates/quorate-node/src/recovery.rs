@@ -20,5 +20,5 @@ mod steps;
 pub(crate) use calls::call;
 pub use deal::{Dealing, Dealt, DealtDisk, MIN_CONSENT, names};
 pub use error::RecoveryError;
-pub use old_home::{BEFORE_RECOVERY, DiskSummary};
+pub use old_home::{BEFORE_RECOVERY, DiskSummary, earlier_homes};
 pub use prepare::{NewHome, Offer, prepare};

@@ -44,6 +44,7 @@ fn leader_declines_plans_anew_and_goes_on_offline() {
     team.until_shown("alice", WAITING);
     team.start("alice", "recovery lead later.order");
     team.until_shown("alice", WAITING);
+    let spent = team.invitation("node-1");
 
     team.running.clear();
     let codes = NODES.map(|node| own_code(&team.screens[node]).unwrap());
@@ -67,6 +68,45 @@ fn leader_declines_plans_anew_and_goes_on_offline() {
     });
     let confirmed = team.repeat("bob", "recovery confirm ../alice/recovery --yes", 0);
     assert_has(&confirmed, "1 key is enabled");
+    let (_, repeated) = team.spawn("alice", "recovery run recovery").finish();
+    assert_has(&repeated, "If they are still disabled");
+    assert!(!repeated.contains("disabled until confirmed"), "{repeated}");
+
+    team.start("alice", "recovery lead --out next");
+    assert_ne!(team.invitation("node-1"), spent);
+}
+
+#[test]
+#[ignore = "long"]
+fn join_neither_harms_nor_overlooks_a_damaged_home() {
+    let mut team = cluster_with_key();
+    team.services.retain(|server, _| *server == RELAY);
+    let [settings, aside, identity] =
+        ["home/node.toml", "aside", "home/identity.key"].map(|name| team.file("node-1", name));
+    let before = fs::read(&identity).unwrap();
+    fs::rename(&settings, &aside).unwrap();
+    team.start("alice", "recovery lead --yes");
+    team.join("node-1");
+    team.ends("node-1", 78, "has `identity.key` but no node.toml");
+    fs::rename(&aside, &settings).unwrap();
+    fs::copy(team.file("node-1", "kek"), team.file("node-1", "home/kek")).unwrap();
+    let invitation = team.invitation("node-1");
+    team.start("node-1", &format!("join {invitation} --kek-file home/kek"));
+    team.ends("node-1", 78, "name one outside it");
+    assert_eq!(fs::read(&identity).unwrap(), before);
+
+    fs::write(team.file("node-2", "home/archive.toml"), "command = ['true']\n").unwrap();
+    recover(&mut team, "", "");
+    let leaves = |node| team.screens[node].contains("not archive its log where the old one did");
+    assert_eq!(NODES.map(leaves), [false, true, false]);
+
+    // Only the homes from before the first recovery have shares now.
+    team.services.retain(|server, _| *server == RELAY);
+    for node in NODES {
+        fs::remove_dir_all(team.file(node, "home/store")).unwrap();
+    }
+    recover(&mut team, "--out next", "");
+    assert_has(&team.screens["node-1"], "store is missing");
 }
 
 #[test]

@@ -86,15 +86,10 @@ impl Meeting {
         anew: bool,
     ) -> Result<Self, Failure> {
         let file = Self::file(home, occasion);
-        let kept = Zeroizing::new(fs::read(&file).unwrap_or_default());
-        let kept = kept.split_first_chunk().and_then(|(secret, since)| {
-            Some((*secret, u64::from_be_bytes(since.try_into().ok()?)))
+        let kept = Self::kept(home, occasion).filter(|(_, since)| {
+            !anew && (*since..since.plus(timing::INVITATION_MILLIS)).contains(&now())
         });
-        let kept = kept.filter(|(_, since)| {
-            !anew && (*since..since.saturating_add(timing::INVITATION_MILLIS)).contains(&now().0)
-        });
-        let (secret, since) = kept.unwrap_or_else(|| (rand::random(), now().0));
-        let (secret, since) = (Zeroizing::new(secret), Millis(since));
+        let (secret, since) = kept.unwrap_or_else(|| (Zeroizing::new(rand::random()), now()));
         let bytes = Zeroizing::new([&secret[..], &since.0.to_be_bytes()].concat());
         durable::replace(&file, &bytes, 0o600).map_err(|error| failed(error.into()))?;
         let terms = (relay.clone(), host.public(), since.plus(timing::INVITATION_MILLIS));
@@ -117,6 +112,13 @@ impl Meeting {
             ))?;
         }
         Ok(Self { room: Room::open(host, &invitations).map_err(failed)?, invitations, since, file })
+    }
+
+    /// Returns the secret and the time of an unfinished meeting's invitations.
+    pub(crate) fn kept(home: &Path, occasion: Occasion) -> Option<(Zeroizing<[u8; 32]>, Millis)> {
+        let kept = Zeroizing::new(fs::read(Self::file(home, occasion)).ok()?);
+        let (secret, since) = kept.split_first_chunk()?;
+        Some((Zeroizing::new(*secret), Millis(u64::from_be_bytes(since.try_into().ok()?))))
     }
 
     /// Returns the file that a home has while a meeting is unfinished.

@@ -10,10 +10,14 @@ use quorate_host::{ask, durable};
 use quorate_node::{
     Config, KekSource, config, kek,
     recovery::{self, BEFORE_RECOVERY as OLD, Dealing, NewHome},
+    succession::FORMER,
 };
 use quorate_rpc::room::{MAX_ROOM, Room, now, topic};
 use quorate_types::invitation::{Invitation, Site, code};
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{self, Path, PathBuf},
+};
 
 /// The new home, until the switch.
 const NEW: &str = "recovered";
@@ -46,11 +50,8 @@ async fn deal(
     room: &mut Room,
 ) -> Result<(), Failure> {
     let (home, new, files) = (&args.home, args.home.join(NEW), args.home.join(FILES));
-    let old = home.join(config::FILE).exists().then(|| Config::load(home));
-    let old = old.transpose().map_err(Failure::from_config)?;
-    let has_store = old.as_ref().is_some_and(|config| config.store.exists());
-    let from: Vec<_> =
-        has_store.then(|| home.clone()).into_iter().chain(args.from.clone()).collect();
+    let old = old_settings(args)?;
+    let from = [own_disks(home, old.as_ref()), args.from.clone()].concat();
     let outside =
         old.as_ref().map(|config| config.kek.clone()).filter(|kek| !kek::lies_in(kek, home));
     let Site { index, name, endpoint, provider, home: seat, location } = site.clone();
@@ -70,9 +71,15 @@ async fn deal(
     let offer = recovery::prepare(Some(&successor), &from, &out).map_err(failure)?;
     args.write_archive(&new)?;
     offer.disks.iter().for_each(|disk| println!("{}: {} shares", disk.home.display(), disk.shares));
-    let is_news =
-        |warning: &&String| args.archive().is_none() || !warning.starts_with("archive.toml");
-    offer.warnings.iter().filter(is_news).for_each(warn);
+    // That warning names the new home, which will move.
+    offer.warnings.iter().filter(|warning| !warning.starts_with("archive.toml")).for_each(warn);
+    if leaves_archive(home, args.archive()) {
+        warn(format!(
+            "the new node will not archive its log where the old one did. Before you start it, \
+             write {} with a place of its own there",
+            home.join("archive.toml").display()
+        ));
+    }
     // The first card stays, and a second run may offer more disks.
     room.send(topic::CARD, offer.node.map(|node| *node.identity.as_bytes()).unwrap_or_default());
     room.send(topic::OFFER, quorate_host::bounded::read(&out, MAX_ROOM as u64).map_err(failed)?);
@@ -110,6 +117,48 @@ async fn deal(
         .map_err(failed)
 }
 
+/// Returns the settings of the node that the home has, unless [`switch`] would harm a key.
+fn old_settings(args: &JoinArgs) -> Result<Option<Config>, Failure> {
+    let (home, shown) = (&args.home, args.home.display());
+    if !home.join(config::FILE).exists() {
+        return match ["identity.key", "store", FORMER].iter().find(|name| home.join(name).exists())
+        {
+            None => Ok(None),
+            Some(name) => Err(Failure::config(format!(
+                "{shown} has `{name}` but no node.toml, so its shares cannot be offered. Restore that \
+                 file, or write it with the help of `quorate-node config`. To go on without this \
+                 disk, move the home's contents aside, and keep them"
+            ))),
+        };
+    }
+    if args.kek()?.is_some_and(|kek| kek::lies_in(&kek, home)) {
+        return Err(Failure::config(format!(
+            "the key-encryption key lies in {shown}, whose contents are set aside and later erased: \
+             name one outside it"
+        )));
+    }
+    Config::load(home).map(Some).map_err(Failure::from_config)
+}
+
+/// Returns the home, which stands for the earlier ones inside it. Without a store, it returns those.
+fn own_disks(home: &Path, config: Option<&Config>) -> Vec<PathBuf> {
+    match config.map(|config| &config.store) {
+        Some(store) if store.exists() => return vec![home.to_owned()],
+        Some(store) => warn(format!("{} is missing, so no shares come from it", store.display())),
+        None => {}
+    }
+    recovery::earlier_homes(home, warn)
+}
+
+/// Returns whether the old home archives its log elsewhere than in `archive`.
+fn leaves_archive(home: &Path, archive: Option<&Path>) -> bool {
+    let Ok(text) = fs::read_to_string(home.join("archive.toml")) else { return false };
+    let settings: toml::Table = toml::from_str(&text).unwrap_or_default();
+    let folder = settings.get("folder").and_then(toml::Value::as_str);
+    let both = folder.zip(archive.and_then(|archive| path::absolute(archive).ok()));
+    !both.is_some_and(|(folder, archive)| Path::new(folder).starts_with(archive))
+}
+
 /// Moves the old home into a folder, and the new one out of its own. The settings go last both times, so
 /// no node starts from a mixture, and a repeated run sees how far the first has come.
 fn switch(home: &Path) -> io::Result<()> {
@@ -145,6 +194,22 @@ fn move_all(from: &Path, to: &Path, stays: impl Fn(&str) -> bool) -> io::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_same_folder_continues_an_archive() {
+        let home = tempfile::tempdir().unwrap();
+        let archive = Some(Path::new("/archive"));
+        assert!(!leaves_archive(home.path(), archive));
+        for (text, archive, leaves) in [
+            ("folder = '/archive/node-1-00'", archive, false),
+            ("folder = '/archive/node-1-00'", None, true),
+            ("folder = '/mounted/node-1-00'", archive, true),
+            ("command = ['upload']", archive, true),
+        ] {
+            fs::write(home.path().join("archive.toml"), text).unwrap();
+            assert_eq!(leaves_archive(home.path(), archive), leaves, "{text}");
+        }
+    }
 
     #[test]
     fn an_interrupted_switch_is_finished() {

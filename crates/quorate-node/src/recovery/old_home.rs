@@ -58,15 +58,15 @@ impl OldHome {
             let real = path.canonicalize().ok();
             if !seen.contains(&real) {
                 seen.push(real);
-                match Self::open(&path) {
-                    Ok(home) => homes.push(home),
-                    Err(error) => {
-                        warn(format!("{path:?} may hold shares, and is left out: {error}"))
-                    }
-                }
+                homes.extend(Self::open_inner(&path, &mut warn));
             }
         }
         Ok(homes)
+    }
+
+    fn open_inner(path: &Path, mut warn: impl FnMut(String)) -> Option<Self> {
+        let warn = |error| warn(format!("{path:?} may hold shares, and is left out: {error}"));
+        Self::open(path).map_err(warn).ok()
     }
 
     /// Opens a home without changing it, whatever its node's state.
@@ -136,6 +136,14 @@ impl OldHome {
     }
 }
 
+/// Returns the homes that renewals and recoveries have left inside a home. `warn` gets each one that
+/// cannot be read.
+pub fn earlier_homes(home: &Path, mut warn: impl FnMut(String)) -> Vec<PathBuf> {
+    let mut homes = inner_homes(home);
+    homes.retain(|path| OldHome::open_inner(path, &mut warn).is_some());
+    homes
+}
+
 /// Finds the earlier homes inside a home. It follows no link, which could lead to any other node.
 fn inner_homes(home: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -143,7 +151,7 @@ fn inner_homes(home: &Path) -> Vec<PathBuf> {
         let (name, path) = (entry.file_name(), entry.path());
         if (name == FORMER || name.to_string_lossy().starts_with(BEFORE_RECOVERY))
             && entry.file_type().is_ok_and(|kind| kind.is_dir())
-            && path.join(config::FILE).exists()
+            && [config::FILE, "store"].iter().any(|part| path.join(part).exists())
         {
             found.extend(inner_homes(&path));
             found.push(path);

@@ -17,6 +17,7 @@ use crate::{
         text_file,
     },
     ordering::strict,
+    time::now,
     timing,
 };
 use clap::Args;
@@ -94,8 +95,13 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
         check_repetition(&args.plan, &folder, &home)?;
     }
     let guests = args.guests(&home, &me)?;
+    // A recovery that was finished offline has left its invitations, which have served.
+    let are_spent = folder.check_unused().is_ok()
+        && Meeting::kept(home.dir(), Occasion::Recovery)
+            .is_some_and(|(_, since)| (since..now()).contains(&roster.written_at));
+    let anew = args.anew || are_spent;
     let mut meeting =
-        Meeting::open((home.dir(), &identity), &relay, Occasion::Recovery, guests, args.anew)?;
+        Meeting::open((home.dir(), &identity), &relay, Occasion::Recovery, guests, anew)?;
     if folder.check_unused().is_ok() {
         Box::pin(write_plan(cx, args, &dir, &mut meeting)).await?;
     }
@@ -343,9 +349,10 @@ async fn run_on_new_nodes(
         while !relay::listens(&node.endpoint).await {
             if !std::mem::replace(&mut is_told, true) {
                 eprintln!(
-                    "waiting until {} is started; without it: quorate recovery run {} --allow-absent 1",
+                    "waiting until {} is started; without it: quorate recovery run {} --allow-absent 1\n\
+                     After that the other operators stop `join`, and confirm with a copy of that folder",
                     node.name,
-                    dir.display()
+                    word(dir)
                 );
             }
             room.exchange(&|_| false).await.map_err(failed)?;

@@ -40,7 +40,9 @@ impl RecoveryRun {
 
 pub(super) async fn run(cx: &Context, args: &RecoveryRun) -> Result<RunReport, Failure> {
     let mut home = cx.home()?;
-    let dealings = Dealings::read(&Folder::new(&args.dir), home.cluster())?;
+    let folder = Folder::new(&args.dir);
+    let dealings = Dealings::read(&folder, home.cluster())?;
+    let is_finished = folder.is_finished(home.cluster());
     let readiness = dealings.readiness().clone();
     tell(readiness_lines(&readiness).join("\n"));
     if readiness.ready == 0 {
@@ -58,7 +60,14 @@ pub(super) async fn run(cx: &Context, args: &RecoveryRun) -> Result<RunReport, F
     let direct = if cx.direct { " --direct" } else { "" };
     let command = |step| format!("  quorate{direct} recovery {step} {}", word(&args.dir));
     let (again, confirm) = (command("run"), command("confirm"));
-    Ok(RunReport { readiness, result, roster: cluster.roster().clone(), again, confirm })
+    Ok(RunReport {
+        readiness,
+        result,
+        roster: cluster.roster().clone(),
+        is_finished,
+        again,
+        confirm,
+    })
 }
 
 fn readiness_lines(readiness: &Readiness) -> Vec<String> {
@@ -104,6 +113,8 @@ pub(super) struct RunReport {
     readiness: Readiness,
     result: Recovered,
     roster: Roster,
+    /// Whether the operators' confirmations, or a later roster, came before this run.
+    is_finished: bool,
     again: String,
     confirm: String,
 }
@@ -119,7 +130,8 @@ impl Render for RunReport {
     fn text(&self) -> String {
         let result = &self.result;
         let back = count(result.back.len(), "key version is", "key versions are");
-        let mut lines = vec![format!("{back} back, with proven shares; disabled until confirmed")];
+        let state = if self.is_finished { "" } else { "; disabled until confirmed" };
+        let mut lines = vec![format!("{back} back, with proven shares{state}")];
         lines.extend(listed("too few have dealt", result.awaiting.iter().map(title)));
         let failed =
             result.failed.iter().map(|(id, why)| format!("{} ({})", title(id), self.reasons(why)));
@@ -144,7 +156,8 @@ impl Render for RunReport {
         }
         if !result.back.is_empty() {
             let operators = count(self.roster.quorum, "operator", "operators");
-            lines.push(format!("Next, {operators}, one after the other, to enable the keys:"));
+            let when = if self.is_finished { "If they are still disabled" } else { "Next" };
+            lines.push(format!("{when}, {operators}, one after the other, to enable the keys:"));
             lines.push(self.confirm.clone());
         }
         lines.join("\n")
