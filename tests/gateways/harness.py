@@ -356,11 +356,12 @@ class Launcher:
     def __init__(self, cluster: Cluster, path: Path) -> None:
         self.cluster = cluster
         self.path = path
+        self.home = cluster.home
         self._servers: list[Server] = []
 
     def gateway(self, door: str, *arguments: Argument, endpoint: Endpoint) -> Server:
         """Starts `quorate-gateway DOOR` with the client's home. `arguments` must name the endpoint too."""
-        command = (BIN / "quorate-gateway", door, "--home", self.cluster.home, *arguments)
+        command = (BIN / "quorate-gateway", door, "--home", self.home, *arguments)
         # A loaded machine can exceed the default timeout.
         return self.server(*command, "--timeout-ms=30000", endpoint=endpoint)
 

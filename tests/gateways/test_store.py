@@ -37,6 +37,13 @@ def keys(cluster: Cluster) -> None:
     cluster.create_key("derive", DERIVE)
 
 
+@pytest.fixture(autouse=True)
+def own_home(launch: Launcher) -> None:
+    """Keeps other tests' revocations out of the stores, which would take them over from the home."""
+    others = shutil.ignore_patterns("transit-tokens", "stores")
+    launch.home = shutil.copytree(launch.home, launch.path / "home", ignore=others)
+
+
 class Replica:
     """A Transit and a KMIP gateway on one store, with a state of their own."""
 

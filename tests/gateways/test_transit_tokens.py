@@ -194,6 +194,20 @@ def test_revocations_hold_wherever_the_folder_is(launch: Launcher) -> None:
     assert call(first, "lookup-self", revoked).status_code == 503 and not refusal(first, TOKEN)
 
 
+def test_revocations_follow_from_the_home(launch: Launcher) -> None:
+    first = start_gateway(launch)
+    kept, revoked = login(first)["client_token"], login(first)["client_token"]
+    assert call(first, "revoke-self", revoked).ok
+    state, folder, closed = (launch.path / name for name in ("state", "folder", "closed"))
+    for path in (folder, closed):
+        path.mkdir()
+    (closed / "transit-tokens").symlink_to("missing/folder")
+    store = ("--state", launch.path / "other", "--store", launch.path / "store", "--create-store")
+    for options in [("--state", state), ("--token-dir", folder), ("--state", closed), store]:
+        moved = start_gateway(launch, *options)
+        assert "revoked" in refusal(moved, revoked) and not refusal(moved, kept), options
+
+
 def test_unrecorded_revocations_are_not_acknowledged(launch: Launcher) -> None:
     state = launch.path / "state"
     state.mkdir()

@@ -68,9 +68,9 @@ async fn serve(Config { shared, doors }: Config) -> Result<(), StartError> {
     let shutdown = Shutdown::default();
     shutdown.spawn(backend.clone().refresh_every(Duration::from_millis(refresh_ms)));
 
-    let state_dir = shared.client.state_dir();
-    let new_door =
-        |name| Door::new(name, backend.clone(), Arc::clone(&metrics), shutdown.clone(), state_dir);
+    let new_door = |name| {
+        Door::new(name, backend.clone(), Arc::clone(&metrics), shutdown.clone(), &shared.client)
+    };
     for settings in doors {
         let name = settings.name();
         settings.serve(new_door(name)).await.map_err(|error| error.in_door(name))?;

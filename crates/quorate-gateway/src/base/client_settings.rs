@@ -81,9 +81,13 @@ impl ClientSettings {
         builder.timeout(self.timeout()).build().map_err(StartError::config)
     }
 
+    pub(super) fn home_dir(&self) -> &Path {
+        self.home.as_deref().unwrap_or(Path::new("."))
+    }
+
     /// Returns the folder to which the gateway writes.
-    pub(crate) fn state_dir(&self) -> &Path {
-        self.state.as_deref().or(self.home.as_deref()).unwrap_or(Path::new("."))
+    pub(super) fn state_dir(&self) -> &Path {
+        self.state.as_deref().unwrap_or(self.home_dir())
     }
 
     pub(crate) fn timeout(&self) -> Duration {

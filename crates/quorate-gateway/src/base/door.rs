@@ -1,8 +1,8 @@
 //! The handle through which a door listens, reaches the cluster and reports its requests.
 
 use super::{
-    Backend, Failure, FailureKind, Listener, Metrics, Outcome, Peer, Shutdown, Stream,
-    caller::Caller, http, quota::Quota, refusals::Refusals, tls::Tls,
+    Backend, ClientSettings, Failure, FailureKind, Listener, Metrics, Outcome, Peer, Shutdown,
+    Stream, caller::Caller, http, quota::Quota, refusals::Refusals, tls::Tls,
 };
 use crate::timing::{ACCEPT_PAUSE, EXPIRY_CHECK, EXPIRY_NOTICE, FILE_CHECK, REFUSAL_PERIOD};
 use prometheus_client::metrics::counter::Counter;
@@ -23,6 +23,7 @@ pub(crate) struct Door {
     backend: Backend,
     metrics: Arc<Metrics>,
     shutdown: Shutdown,
+    home: Arc<Path>,
     state_dir: Arc<Path>,
     refusals: Arc<Refusals>,
 }
@@ -33,10 +34,15 @@ impl Door {
         backend: Backend,
         metrics: Arc<Metrics>,
         shutdown: Shutdown,
-        state_dir: &Path,
+        settings: &ClientSettings,
     ) -> Self {
-        let state_dir = state_dir.into();
-        Self { name, backend, metrics, shutdown, state_dir, refusals: Arc::default() }
+        let (home, state_dir) = (settings.home_dir().into(), settings.state_dir().into());
+        Self { name, backend, metrics, shutdown, home, state_dir, refusals: Arc::default() }
+    }
+
+    /// Returns a path in the home. It may be read-only.
+    pub(crate) fn home_path(&self, name: &str) -> PathBuf {
+        self.home.join(name)
     }
 
     /// Returns a path in the folder of `--state`, or else in the home. It may be read-only.

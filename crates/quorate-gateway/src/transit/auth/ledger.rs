@@ -23,8 +23,8 @@ use tokio::sync::OnceCell;
 /// The records of tokens.
 pub(super) struct Ledger {
     store: Store,
-    /// The default folder, whose records a `--store` must have before any token passes.
-    former: Option<PathBuf>,
+    /// The other default folders, whose records the store must have before any token passes.
+    former: Vec<Store>,
     adopted: OnceCell<()>,
     /// The records of each owner, as counted by the last sweep and since.
     counts: Mutex<HashMap<String, usize>>,
@@ -48,12 +48,7 @@ impl Ledger {
         has_logins: bool,
     ) -> Result<Self, StartError> {
         let store = match (store, dir) {
-            (Some(store), None) => {
-                return Ok(Self::new(
-                    store,
-                    Some(door.state_path(DEFAULT)).filter(|dir| dir.exists()),
-                ));
-            }
+            (Some(store), None) => return Self::with_former(door, store),
             (Some(_), Some(_)) => {
                 return Err(StartError::config(
                     "--store replaces --token-dir: copy that folder into it",
@@ -76,37 +71,74 @@ impl Ledger {
         {
             tracing::warn!(%error, "tokens can be neither renewed nor revoked: give --store or --token-dir");
         }
-        Ok(Self::new(store, None))
+        Self::with_former(door, store)
     }
 
-    fn new(store: Store, former: Option<PathBuf>) -> Self {
+    /// Finds the folders that this gateway used without its `--store`, `--token-dir` or `--state`.
+    fn with_former(door: &Door, store: Store) -> Result<Self, StartError> {
+        let mut dirs = vec![door.state_path(DEFAULT), door.home_path(DEFAULT)];
+        dirs.dedup();
+        dirs.retain(|dir| dir.exists() && store.location().path() != Some(dir));
+        let open = |dir: PathBuf| Store::new(dir.into(), Missing::Ignore, None, None);
+        let former = dirs.into_iter().map(open).collect::<Result<_, _>>();
+        Ok(Self::new(store, former.map_err(StartError::config)?))
+    }
+
+    fn new(store: Store, former: Vec<Store>) -> Self {
         Self { store, former, adopted: OnceCell::new(), counts: Mutex::default() }
     }
 
-    /// Adds what the store lacks of the default folder, once. Otherwise a new `--store` would bring
+    /// Adds what the store lacks of the former folders, once. Otherwise a new place would bring
     /// revoked tokens back.
     pub(super) async fn adopt_former(&self, now: Millis) -> Result<(), Error> {
-        let Some(dir) = &self.former else { return Ok(()) };
         let adopt = || async {
-            let former = Store::new(dir.clone().into(), Missing::Ignore, None, None)?;
-            let (_, records) = former.changes(Kind::Tokens, None).await?;
-            let ended = ended(&records, now);
-            let live: Vec<_> =
-                records.iter().filter(|record| !ended.contains(&*record.name)).collect();
-            for records in live.chunks(SWEEP_BATCH) {
-                let names: Vec<&str> = records.iter().map(|record| &*record.name).collect();
-                let known = self.store.get_all(&names).await?;
-                let lacking =
-                    records.iter().filter(|record| known.iter().all(|it| it.name != record.name));
-                let writes: Vec<_> =
-                    lacking.map(|record| Change::put(&record.name, &*record.value)).collect();
-                if !writes.is_empty() {
-                    self.store.write_if(&writes, |value| value.is_none()).await?;
-                }
+            for former in &self.former {
+                self.adopt(former, now).await?;
             }
             Ok(())
         };
         self.adopted.get_or_try_init(adopt).await.copied()
+    }
+
+    async fn adopt(&self, former: &Store, now: Millis) -> Result<(), Error> {
+        self.store.check().await?;
+        let (_, records) = former.changes(Kind::Tokens, None).await?;
+        let ended = ended(&records, now);
+        let live: Vec<_> = records.iter().filter(|record| !ended.contains(&*record.name)).collect();
+        for records in live.chunks(SWEEP_BATCH) {
+            let names: Vec<&str> = records.iter().map(|record| &*record.name).collect();
+            let known = self.store.get_all(&names).await?;
+            let lacking =
+                records.iter().filter(|record| known.iter().all(|it| it.name != record.name));
+            let writes: Vec<_> =
+                lacking.map(|record| Change::put(&record.name, &*record.value)).collect();
+            if !writes.is_empty() {
+                self.store.write_if(&writes, |value| value.is_none()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn find(
+        &self,
+        names: &[&str],
+        now: Millis,
+    ) -> Result<Vec<quorate_records::Record>, Error> {
+        let own = async {
+            self.adopt_former(now).await?;
+            self.store.get_all(names).await
+        };
+        match own.await {
+            // Nothing was ever acknowledged here, so only the former folders can have a record.
+            Err(Error::Uncreated(_)) => {
+                let mut records = Vec::new();
+                for former in &self.former {
+                    records.extend(former.get_all(names).await?);
+                }
+                Ok(records)
+            }
+            records => records,
+        }
     }
 
     /// Returns the end of a token, or says why it or one of its ancestors has ended.
@@ -116,16 +148,11 @@ impl Ledger {
             let issued_at = Millis(token.issued_at);
             return Err(unauthenticated(format!("it begins at {issued_at}: check the clocks")));
         }
-        self.adopt_former(now).await.map_err(unreadable)?;
         let ids = token.ancestors().iter().map(|(id, _)| *id).chain([token.id]);
         let names: Vec<String> =
             ids.flat_map(|id| [REVOKED, LEASE].map(|kind| name(token, id, kind))).collect();
         let asked: Vec<&str> = names.iter().map(String::as_str).collect();
-        let records = match self.store.get_all(&asked).await {
-            // No revocation was ever acknowledged here.
-            Err(Error::Uncreated(_)) => Vec::new(),
-            records => records.map_err(unreadable)?,
-        };
+        let records = self.find(&asked, now).await.map_err(unreadable)?;
         let end = |id: u64, first_end: Millis, which: &str| -> Result<Millis, Failure> {
             let find = |kind| records.iter().find(|record| record.name == name(token, id, kind));
             if find(REVOKED).is_some() {
@@ -264,7 +291,7 @@ mod tests {
 
     fn ledger_in(dir: &Path) -> Ledger {
         let store = Store::new(dir.to_owned().into(), Missing::Adopt, None, None);
-        Ledger::new(store.unwrap(), None)
+        Ledger::new(store.unwrap(), Vec::new())
     }
 
     const START: Millis = Millis(1_800_000_000_000);
