@@ -19,6 +19,7 @@ class System:
     def __init__(self, root: Path) -> None:
         program("deb-systemd-helper")
         self.root = root
+        self.warnings = ""
         for folder in ("run/systemd/system", "lib/systemd/system", "usr/sbin", "mocks"):
             (root / folder).mkdir(parents=True)
         shutil.copy(ROOT / "deploy/systemd" / UNIT, root / "lib/systemd/system")
@@ -35,7 +36,7 @@ class System:
         (self.root / "calls").write_text("")
         text = (ROOT / "deploy/debian" / script).read_text().replace("@NAME@", "quorate-node")
         env = {"DPKG_ROOT": str(self.root), "DPKG_MAINTSCRIPT_PACKAGE": "quorate-node"}
-        run(
+        result = run(
             "sh",
             "-c",
             text,
@@ -43,6 +44,7 @@ class System:
             *arguments,
             env=env | {"PATH": f"{self.root}/mocks:{os.environ['PATH']}"},
         )
+        self.warnings = result.stderr.decode()
         return [call for call in (self.root / "calls").read_text().splitlines() if UNIT in call]
 
 
@@ -67,6 +69,14 @@ def test_upgrade_leaves_a_closed_key_folder_closed(system: System) -> None:
     folder.chmod(0o700)
     system.dpkg("postinst", "configure", "0.1.0")
     assert folder.stat().st_mode & 0o1777 == 0o700
+
+
+def test_package_warns_of_an_archives_unit(system: System) -> None:
+    system.dpkg("postinst", "configure", "")
+    assert "overrides" not in system.warnings
+    shutil.copytree(system.root / "lib", system.root / "usr/local/lib")
+    system.dpkg("postinst", "configure", "")
+    assert f"/usr/local/lib/systemd/system/{UNIT} overrides" in system.warnings
 
 
 def test_failing_systemd_does_not_stop_dpkg(system: System) -> None:

@@ -188,7 +188,13 @@ pub(crate) fn read_small(file: &DiskFile, limit: u64) -> Result<Vec<u8>, StoreEr
 }
 
 pub(crate) fn unreadable(path: &Path, action: &'static str, error: &io::Error) -> StoreError {
-    StoreError::Io { path: path.to_owned(), action, error: error.to_string() }
+    let advice = match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            ": if root has run the node, give its files back with chown -R"
+        }
+        _ => "",
+    };
+    StoreError::Io { path: path.to_owned(), action, error: format!("{error}{advice}") }
 }
 
 /// The path that [`Disk::replace`] writes before it renames.
