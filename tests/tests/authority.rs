@@ -228,6 +228,25 @@ fn who_owns_doubts_a_disabling_that_a_quorum_has_missed() {
 
 #[test]
 #[ignore = "ci"]
+fn withdrawals_need_a_committee_of_which_nobody_answers() {
+    let mut cluster = Cluster::of(7).threshold(2).start();
+    let exit = |cluster: &Cluster, line: &str| run(cluster, "operator-1", line).status.code();
+    let create = "key create --acknowledge-fragile --committee";
+    ok(&run(&cluster, "operator-1", &format!("{create} 1,2,3 near")));
+    // With a node away, the others name their committees and cache them.
+    cluster.kill(4);
+    let spare = keygen(&cluster, "client", "spare");
+    ok(&run(&cluster, "operator-1", &format!("client add {spare}")));
+    ok(&run(&cluster, "operator-1", &format!("{create} 5,6,7 far")));
+
+    (5..=7).for_each(|node| cluster.kill(node));
+    assert_eq!(exit(&cluster, "key disable near"), Some(0));
+    assert_eq!(exit(&cluster, "key disable far"), Some(4));
+    assert_eq!(exit(&cluster, "client revoke client --yes"), Some(4));
+}
+
+#[test]
+#[ignore = "ci"]
 fn revocation_that_a_catch_up_missed_still_spreads() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");

@@ -383,4 +383,55 @@ fn version_is_not_destroyed_while_a_quorum_keeps_it() {
         cluster.pass(Duration::from_secs(600));
         show(&cluster, "demo")["versions"][0]["state"] == "destroyed"
     });
+    assert_eq!(show(&cluster, "demo")["versions"][0]["destruction_unproven"], false);
+}
+
+#[test]
+#[ignore = "ci"]
+fn destruction_at_a_majority_proves_no_deletion() {
+    let mut cluster = Cluster::of(5).threshold(2).clocks().start();
+    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    (4..=5).for_each(|node| cluster.kill(node));
+    for _ in 0..2 {
+        let delete = ["key", "schedule-deletion", "demo", "--after", "1h", "--yes"];
+        refused(&cluster.operator(&delete), 4);
+        cluster.pass(Duration::from_secs(3660));
+    }
+    let listed = |cluster: &Cluster| ask(cluster, &["key", "list"])[0].clone();
+    eventually("the three others destroy it", || {
+        cluster.pass(Duration::from_secs(600));
+        listed(&cluster)["state"] == "destroyed"
+    });
+    assert_eq!(listed(&cluster)["destruction_unproven"], true);
+    assert!(ok(&cluster.operator(&["key", "list"])).contains("destroyed, UNPROVEN"));
+    assert_ne!(ask(&cluster, &["who-owns", "demo"])["unproven"], json!([]));
+
+    (4..=5).for_each(|node| cluster.start_node(node));
+    eventually("the last holders destroy it", || {
+        cluster.pass(Duration::from_secs(600));
+        let key = listed(&cluster);
+        key["state"] == "destroyed" && key["destruction_unproven"] == false
+    });
+    assert_eq!(ask(&cluster, &["who-owns", "demo"])["unproven"], json!([]));
+}
+
+#[test]
+#[ignore = "ci"]
+fn destruction_is_unproven_if_its_holders_have_left() {
+    let mut cluster = Cluster::of(5).threshold(2).clocks().start();
+    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    ok(&cluster.operator(&["key", "rotate", "demo"]));
+    (4..=5).for_each(|node| cluster.kill(node));
+    for _ in 0..2 {
+        let delete = "key schedule-deletion demo --version 1 --after 1h --yes";
+        refused(&cluster.operator(&Vec::from_iter(delete.split(' '))), 4);
+        cluster.pass(Duration::from_secs(3660));
+    }
+    eventually("the three others sign their receipts", || {
+        cluster.pass(Duration::from_secs(600));
+        show(&cluster, "demo")["state"]["version_receipts"].as_array().unwrap().len() == 3
+    });
+    ok(&cluster.operator(&["cluster", "remove", "4"]));
+    assert_eq!(show(&cluster, "demo")["versions"][0]["destruction_unproven"], true);
+    assert!(ok(&cluster.operator(&["key", "show", "demo"])).contains("1 destroyed UNPROVEN"));
 }

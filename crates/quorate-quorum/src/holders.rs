@@ -206,6 +206,11 @@ impl Obstacles {
     pub fn get(&self, node: u32) -> Option<Obstacle> {
         self.0.get(&node).copied()
     }
+
+    /// Returns the nodes that do not answer.
+    pub fn silent(&self) -> impl Iterator<Item = u32> + '_ {
+        self.0.iter().filter(|(_, obstacle)| **obstacle == Obstacle::Silent).map(|(node, _)| *node)
+    }
 }
 
 impl FromIterator<(u32, Obstacle)> for Obstacles {

@@ -14,7 +14,7 @@ use crate::{
 };
 use quorate_rpc::Fault;
 use quorate_store::Batch;
-use quorate_types::{Action, Event, ImportKey, Revised, SetGroup, VerifiedOrder};
+use quorate_types::{Action, ChainId, Event, ImportKey, Revised, SetGroup, VerifiedOrder};
 use std::sync::atomic::Ordering;
 
 /// Applies checked orders. They are durable and logged when this returns.
@@ -75,6 +75,7 @@ pub(crate) fn reload(orders: &Orders, subject: &Revised) -> records::Read<()> {
         Revised::Access(name) => orders.keys.cache.forget(name),
         Revised::KeyState(name) => {
             orders.keys.cache.forget(name);
+            orders.keys.committees.forget();
             // Nonces that were drawn under the old state must not outlive it.
             orders.keys.nonces.forget(name);
             ecdsa::prune(&orders.keys, Some(name));
@@ -122,6 +123,9 @@ fn put(orders: &Orders, batch: Batch, order: &VerifiedOrder) -> records::Read<Ba
 /// Applies a committed order to the tables and caches in memory.
 fn update_memory(orders: &Orders, order: &VerifiedOrder) -> records::Read<()> {
     grantees::know(&orders.access.clients, &order.order().action);
+    if matches!(order.order().chain(), Some(ChainId::Key(_))) {
+        orders.keys.committees.forget();
+    }
     match &order.order().action {
         Action::CreateKey(create) | Action::ImportKey(ImportKey { create, .. }) => {
             orders.keys.cache.forget(&create.name);

@@ -62,7 +62,7 @@ pub enum KeyWord {
     Disabled,
     /// Blocked and waiting for deletion.
     PendingDeletion,
-    /// Deleted: every node has destroyed its shares.
+    /// Deleted: no node that answers has a share any more.
     Destroyed,
 }
 
@@ -225,7 +225,7 @@ impl ListReport {
             key.version.to_string(),
             key.suite.clone(),
             format!("{} of {}", key.threshold, key.committee.len()),
-            state(key, &self.freezes, is_unproven),
+            state(key, &self.freezes, is_unproven || may_survive(key, &self.obstacles)),
             note(key, &self.obstacles, is_unproven).unwrap_or_else(|| self.hybrid_note(key)),
         ]
     }
@@ -286,10 +286,19 @@ fn key_json(key: &ListedKey, obstacles: &Obstacles, is_unproven: Option<bool>) -
         "threshold": key.threshold, "committee": key.committee, "state": key.state_name(),
         "epoch": key.epoch, "older": older, "tags": tags, "aliases": key.aliases,
         "deletion": key.deletion, "cancellation_unproven": is_unproven,
+        "destruction_unproven": may_survive(key, obstacles),
         "imported": key.imported, "exported": key.exported,
         "grants_end": key.grants_end, "closed": key.closed,
         "spare": key.is_expected(obstacles).then(|| key.spare(obstacles)),
     })
+}
+
+/// Returns whether the silent nodes could be a quorum of a key that the others have destroyed. The
+/// list has only the committee of its newest version, and no threshold is below 2.
+fn may_survive(key: &ListedKey, obstacles: &Obstacles) -> bool {
+    let members = obstacles.silent().filter(|node| key.committee.contains(node)).count();
+    let has_older = key.version > 1 && obstacles.silent().count() >= 2;
+    key.is_destroyed() && (members >= key.threshold as usize || has_older)
 }
 
 /// The most urgent threat to the key's users, with the command that removes it.
@@ -301,6 +310,9 @@ fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> Option<Str
     // By urgency: a possible deletion, too few nodes, no valid grant, a grant that ends soon.
     Some(match (key.deletion.map(Millis), ends) {
         _ if is_unproven => format!("{MAY_BE_DELETED}: quorate key show {name}"),
+        _ if may_survive(key, obstacles) => {
+            format!("nodes that do not answer may still have it: quorate key show {name}")
+        }
         (Some(at), _) if exists => {
             format!(
                 "destroyed at the nodes {}: quorate key cancel-deletion {name}",

@@ -222,6 +222,14 @@ struct State {
     doubts: Vec<String>,
 }
 
+#[derive(PartialEq, Eq)]
+enum Deletion {
+    Pending,
+    /// Today's nodes cannot use the version, but holders who have left may be a quorum.
+    Unproven,
+    Proven,
+}
+
 struct History {
     rotation: Option<RotationStatus>,
     /// The schedules that run out, for an operator.
@@ -370,11 +378,14 @@ impl ShowReport {
         demands.is_some_and(|demands| demands.holds_back(self.key.version()))
     }
 
+    fn deletion_of(&self, version: &Key) -> Option<Deletion> {
+        self.state.as_ref()?.deletion_of(&self.cluster, version.version())
+    }
+
     fn standing(&self, version: &Key) -> &'static str {
         let number = version.version();
-        let deletion = self.state.as_ref().and_then(|s| s.deletion_of(&self.cluster, number));
-        if let Some(deletion) = deletion {
-            deletion
+        if let Some(deletion) = self.deletion_of(version) {
+            if deletion == Deletion::Pending { "pending-deletion" } else { "destroyed" }
         } else if self.state.as_ref().is_some_and(|s| s.reported.state.disabled.has(number)) {
             "disabled"
         } else if number == self.key.version() && self.holds_back() {
@@ -389,9 +400,10 @@ impl ShowReport {
     /// For example: `version     2 newest`, plus marks for an import and rights.
     fn version_line(&self, version: &Key) -> String {
         format!(
-            "version     {} {}{}{}{}",
+            "version     {} {}{}{}{}{}",
             version.version(),
             self.standing(version),
+            if self.deletion_of(version) == Some(Deletion::Unproven) { " UNPROVEN" } else { "" },
             if version.scheme().is_hybrid() { " hybrid" } else { "" },
             if is_imported(version) { " IMPORTED" } else { "" },
             rights::mark(version)
@@ -402,6 +414,7 @@ impl ShowReport {
         json!({
             "version": version.version().get(), "epoch": version.public().epoch.number,
             "state": self.standing(version), "imported": is_imported(version),
+            "destruction_unproven": self.deletion_of(version) == Some(Deletion::Unproven),
             "hybrid": version.scheme().is_hybrid(),
             "exportable": version.ordered().rights.exportable,
             "quick_deletion": version.ordered().rights.quick_deletion,
@@ -504,14 +517,17 @@ impl State {
         Destruction::list(cluster, &self.reported.state, &self.receipts, epochs)
     }
 
-    /// Names the stage of a version's own deletion, if operators have ordered one.
-    fn deletion_of(&self, cluster: &Cluster, version: KeyVersion) -> Option<&'static str> {
+    /// Returns the stage of a version's own deletion, if operators have ordered one.
+    fn deletion_of(&self, cluster: &Cluster, version: KeyVersion) -> Option<Deletion> {
+        self.reported.state.version_deletions().get(&version)?;
         let has_receipt = self.receipts.1.iter().any(|receipt| receipt.of(version).is_some());
         let epoch = self.deleted.iter().map(Key::public).filter(|epoch| epoch.version == version);
-        let found = Destruction::list(cluster, &self.reported.state, &self.receipts, epoch);
-        let is_destroyed = has_receipt && !found.iter().any(|found| found.is_outstanding);
-        let stage = if is_destroyed { "destroyed" } else { "pending-deletion" };
-        self.reported.state.version_deletions().get(&version).map(|_| stage)
+        Some(match Destruction::list(cluster, &self.reported.state, &self.receipts, epoch).pop() {
+            _ if !has_receipt => Deletion::Pending,
+            Some(found) if found.is_outstanding => Deletion::Pending,
+            Some(found) if found.is_proven => Deletion::Proven,
+            _ => Deletion::Unproven,
+        })
     }
 
     fn is_deleted(&self) -> bool {

@@ -1,9 +1,12 @@
 //! Collects the nodes' signed acknowledgements, and decides whether an order or a roster took effect.
 
 use super::{Answers, Operator};
-use crate::error::{Error, Missing, NodeRef};
+use crate::{
+    error::{Error, Missing, NodeRef},
+    key::Key,
+};
 use quorate_types::{
-    Committee, Hash, NodeIndex, VerifiedOrder,
+    Action, Committee, Hash, NodeIndex, SetKeyState, VerifiedOrder,
     authority::{
         About, Acknowledgement, Holds,
         proof::{Claim, Shortfall, stated_effect},
@@ -60,6 +63,9 @@ impl Operator {
         let acknowledged = holding(Holds::Withdrawals);
         if shortfall.is_none() && effect.withdraws {
             shortfall = self.own_shortfall(&answers, &acknowledged).await;
+        }
+        if let (None, Action::SetKeyState(state)) = (&shortfall, &order.order().action) {
+            shortfall = Box::pin(self.deleted_shortfall(&answers, state)).await;
         }
         Ok(Proof { acknowledged, shortfall })
     }
@@ -221,6 +227,41 @@ impl Operator {
                 (acknowledged.len() < needed).then(|| self.lacking(answers, acknowledged, needed))
             }
         }
+    }
+
+    /// Returns the error if the silent nodes are a quorum of a deleted version. The others name no
+    /// committee of what they have destroyed.
+    async fn deleted_shortfall(
+        &self,
+        answers: &Answers<Acknowledgement>,
+        state: &SetKeyState,
+    ) -> Option<Error> {
+        let cluster = self.cluster();
+        let roster = cluster.roster();
+        // No threshold is below 2.
+        if answers.by.len() + 1 >= roster.nodes.len() {
+            return None;
+        }
+        let is_whole = |versions: &[Key]| match state.deletion {
+            Some(_) => versions.iter().zip(1..).all(|(key, number)| key.version().get() == number),
+            None => versions.len() == state.version_deletions().len(),
+        };
+        let versions = match self.client().last_epochs(state).await {
+            Ok(versions) if is_whole(&versions) => versions,
+            Err(Error::UnknownKey { .. }) => return None,
+            // Only the silent nodes may know a version.
+            _ => return Some(self.too_few(answers, roster.nodes.len() - 1)),
+        };
+        versions.iter().find_map(|version| {
+            let committee = &version.public().committee;
+            let members = committee.members().iter();
+            let members = members.filter(|m| roster.node_by_identity(&m.identity).is_some());
+            let (got, missing): (Vec<_>, Vec<_>) =
+                members.map(|member| member.index).partition(|node| answers.by.contains_key(node));
+            let needed =
+                got.len() + missing.len().checked_sub(committee.threshold().as_usize())? + 1;
+            Some(self.no_quorum(answers, &Shortfall { got: got.len(), needed, missing }))
+        })
     }
 
     /// Returns the error if a withdrawal rests on the word of outside nodes, which may all lie.
