@@ -193,7 +193,7 @@ impl Life {
             opened += 1;
         }
         let secrets = gateway.secrets.iter().filter(|(births, _)| births.is_subset(&living));
-        for (_, secret) in secrets.filter(|_| gateway.serves_store) {
+        for (_, secret) in secrets {
             let result = gateway.transit.has(*secret);
             ensure!(result == Ok(true), Data, "the gateway has {result:?} for secret {secret}");
             opened += 1;
