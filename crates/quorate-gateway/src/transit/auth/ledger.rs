@@ -213,7 +213,8 @@ impl Ledger {
                 Failure::new(FailureKind::Internal, reason)
             }
         };
-        if self.store.get(&name).await.map_err(failed)?.is_none() {
+        let stored = self.store.get(&name).await.map_err(failed)?;
+        if stored.is_none() {
             // A stolen token can create any number of children, which must not block its revocation.
             let limit = if token.ancestors().is_empty() { MAX_RECORDS } else { MAX_RECORDS / 2 };
             let mut counts = sync::lock(&self.counts);
@@ -227,7 +228,9 @@ impl Ledger {
             }
             *count += 1;
         }
-        let text = format!("{} {}\n", record.keep_until.0, record.end.0);
+        // A former folder's copy of a longer lease must not outlast the record that replaces it.
+        let kept = stored.as_deref().and_then(parse).map_or(Millis(0), |old| old.keep_until);
+        let text = format!("{} {}\n", record.keep_until.max(kept).0, record.end.0);
         self.store.write(&[Change::put(name, text)]).await.map_err(failed)
     }
 }
@@ -325,6 +328,22 @@ mod tests {
         }
         // The stranger's file and the head remain.
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
+    }
+
+    #[tokio::test]
+    async fn former_lease_revives_no_token() {
+        let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let start = || Ledger::new(ledger_in(new.path()).store, vec![ledger_in(old.path()).store]);
+        let (token, later) = (token("web"), START.plus(2 * LEDGER_MARGIN));
+        ledger_in(old.path()).renew(&token, START.plus(3 * LEDGER_MARGIN)).await.unwrap();
+        let moved = start();
+        moved.end(&token, START).await.unwrap();
+        moved.renew(&token, START.plus(1)).await.unwrap();
+        moved.revoke(&token, START).await.unwrap();
+        for _ in 0..2 {
+            moved.sweep(later).await.unwrap();
+        }
+        assert!(start().end(&token, later).await.unwrap_err().message.contains("revoked"));
     }
 
     #[tokio::test]
