@@ -89,7 +89,6 @@ fn join_neither_harms_nor_overlooks_a_damaged_home() {
     team.join("node-1");
     team.ends("node-1", 78, "has `identity.key` but no node.toml");
     fs::rename(&aside, &settings).unwrap();
-    fs::copy(team.file("node-1", "kek"), team.file("node-1", "home/kek")).unwrap();
     let invitation = team.invitation("node-1");
     team.start("node-1", &format!("join {invitation} --kek-file home/kek"));
     team.ends("node-1", 78, "name one outside it");

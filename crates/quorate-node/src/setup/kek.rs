@@ -280,7 +280,10 @@ pub(crate) fn open(path: &Path, kek: &Kek) -> Result<(IdentityKey, Membership), 
 #[must_use]
 pub fn lies_in(source: &KekSource, home: &Path) -> bool {
     let (KekSource::File(file) | KekSource::PassphraseFile(file)) = source else { return false };
-    let is_inside = file.canonicalize().and_then(|file| Ok(file.starts_with(home.canonicalize()?)));
+    // A missing file would be made there.
+    let place = file.ancestors().find_map(|path| path.canonicalize().ok());
+    let is_inside =
+        place.zip(home.canonicalize().ok()).map(|(place, home)| place.starts_with(home));
     let is_program = matches!(super::kek_command::KekCommand::from_source(source), Ok(Some(_)));
     is_inside.unwrap_or(false) && !is_program
 }
