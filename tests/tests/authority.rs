@@ -246,6 +246,51 @@ fn withdrawals_need_a_committee_of_which_nobody_answers() {
 }
 
 #[test]
+#[ignore = "long"]
+fn silent_committee_counts_for_any_version() {
+    let fragile = "--acknowledge-fragile --committee";
+    let scheduled = [
+        format!("key create k {fragile} 5,6,7"),
+        "key schedule-rotation k --every 10s --times 2".into(),
+        "key schedule-deletion k --version 1,2 --yes".into(),
+    ];
+    let split = [format!("key create k {fragile} 1,2,3"), format!("key rotate k {fragile} 5,6,7")];
+    for orders in [&scheduled[..], &split[..]] {
+        let mut cluster = Cluster::of(7).threshold(2).start();
+        for line in orders {
+            eventually(line, || run(&cluster, "operator-1", line).status.success());
+        }
+        (5..=7).for_each(|node| cluster.kill(node));
+        for line in ["key schedule-deletion k --yes", "client revoke client --yes"] {
+            let out = run(&cluster, "operator-1", line);
+            assert_eq!(out.status.code(), Some(4), "{orders:?}, {line}: {}", stderr(&out));
+        }
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn version_that_was_never_created_needs_no_further_node() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    cluster.kill(5);
+    let fails = "key rotate k --committee 3,4,5 --threshold 2 --acknowledge-fragile";
+    assert!(!run(&cluster, "operator-1", fails).status.success());
+    cluster.start_node(5);
+    serving(&cluster, "operator-1", 5);
+    ok(&run(
+        &cluster,
+        "operator-1",
+        "key rotate k --past-failed --committee 1,2,3,4,5 --threshold 3",
+    ));
+    ok(&run(&cluster, "operator-1", "key schedule-deletion k --yes"));
+    cluster.kill(3);
+    for line in ["key cancel-deletion k", "key enable k", "client revoke client --yes"] {
+        ok(&run(&cluster, "operator-1", line));
+    }
+}
+
+#[test]
 #[ignore = "ci"]
 fn revocation_that_a_catch_up_missed_still_spreads() {
     let mut cluster = Cluster::of(5).threshold(3).start();

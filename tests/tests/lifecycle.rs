@@ -402,9 +402,10 @@ fn destruction_at_a_majority_proves_no_deletion() {
         cluster.pass(Duration::from_secs(600));
         listed(&cluster)["state"] == "destroyed"
     });
+    assert_ne!(ask(&cluster, &["who-owns", "demo"])["unproven"], json!([]));
+    refused(&cluster.operator(&["client", "revoke", "client", "--yes"]), 4);
     assert_eq!(listed(&cluster)["destruction_unproven"], true);
     assert!(ok(&cluster.operator(&["key", "list"])).contains("destroyed, UNPROVEN"));
-    assert_ne!(ask(&cluster, &["who-owns", "demo"])["unproven"], json!([]));
 
     (4..=5).for_each(|node| cluster.start_node(node));
     eventually("the last holders destroy it", || {

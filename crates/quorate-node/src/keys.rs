@@ -10,6 +10,7 @@ pub(crate) mod ecdsa;
 pub(crate) mod evaluator;
 pub(crate) mod holding;
 mod nonces;
+mod ordered;
 pub(crate) mod outlook;
 mod ready;
 pub(crate) mod renewals;

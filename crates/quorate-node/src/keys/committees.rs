@@ -1,8 +1,7 @@
-//! Finds the committees in which a node serves, to which it has dealt or is dealing, or which it
-//! knows from orders alone.
+//! Finds the committees in which a node serves, or to which it has dealt or is dealing.
 
+use super::ordered::Ordered;
 use crate::{
-    lifecycle::states,
     local::Local,
     records::{self, Read, RecordError, Scan, tag},
     sync::lock,
@@ -10,129 +9,82 @@ use crate::{
 use quorate_ceremony::Standing;
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    ChainId, Committee, Format, KeyName, KeyVersion, Roster, Terms,
+    ChainId, Committee, Format, Hash, KeyName, Terms,
     authority::query::{Committees, MAX_COMMITTEES},
 };
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::HashSet,
     sync::{
         Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+type Named = Option<Vec<Committee>>;
+
 /// The committees of all keys, which take a reading of every record.
 #[derive(Default)]
 pub(crate) struct CommitteeCache {
     /// Counts changes. It is outside the lock, so that no ceremony waits for a reading.
     changes: AtomicU64,
-    /// The committees, with the count from before their reading began.
-    latest: Mutex<Option<(u64, Option<Known>)>>,
-}
-
-#[derive(Clone)]
-struct Known {
-    /// From the node's own records.
-    own: Vec<Committee>,
-    /// From orders alone. If none of their members answers, nobody else names them.
-    foreign: HashSet<Committee>,
+    /// The committees, with the count and the roster from before their reading began.
+    latest: Mutex<Option<((u64, Hash), Named)>>,
 }
 
 impl CommitteeCache {
-    /// Must follow each commit that changes the committees, the chain or the state of a key.
+    /// Must follow each commit that changes the committees of a key, or orders one.
     pub(crate) fn forget(&self) {
         self.changes.fetch_add(1, Ordering::SeqCst);
     }
 
     /// Returns the distinct committees that are asked for; `None` if they are too many.
-    pub(crate) fn get(&self, local: &Local, asked: &Committees) -> Read<Option<Vec<Committee>>> {
-        let store = &*local.store;
-        let known = match asked {
-            Committees::None => return Ok(Some(Vec::new())),
+    pub(crate) fn get(&self, local: &Local, asked: &Committees) -> Read<Named> {
+        let (store, cluster) = (&*local.store, local.cluster());
+        let ordered = |with_missed| Ordered {
+            local,
+            roster: cluster.roster(),
+            with_missed,
+            found: HashSet::new(),
+        };
+        match asked {
+            Committees::None => Ok(Some(Vec::new())),
             Committees::Key(name) => {
-                let prefix = records::versions_prefix(tag::EPOCHS, name);
-                Known::read(local, prefix, [Ok(name.clone())])?
+                let own = read(store, records::versions_prefix(tag::EPOCHS, name))?;
+                with_ordered(own, ordered(false), [Ok(name.clone())])
             }
             Committees::All => {
                 let mut latest = lock(&self.latest);
-                let changes = self.changes.load(Ordering::SeqCst);
-                if latest.as_ref().is_none_or(|(at, _)| *at != changes) {
-                    let names = records::key_names_after(store, "");
-                    *latest = Some((changes, Known::read(local, vec![tag::EPOCHS], names)?));
+                let state = (self.changes.load(Ordering::SeqCst), cluster.roster_hash());
+                if let Some((_, known)) = latest.as_ref().filter(|(at, _)| *at == state) {
+                    return Ok(known.clone());
                 }
-                latest.as_ref().and_then(|(_, known)| known.clone())
+                let names = records::key_names_after(store, "");
+                let all = with_ordered(read(store, vec![tag::EPOCHS])?, ordered(true), names)?;
+                Ok(latest.insert((state, all)).1.clone())
             }
-        };
-        let named = known.map(|known| known.named(local.cluster().roster()));
-        Ok(named.filter(|named| named.len() <= MAX_COMMITTEES))
+        }
     }
 }
 
-impl Known {
-    fn read(
-        local: &Local,
-        prefix: Vec<u8>,
-        names: impl IntoIterator<Item = Read<KeyName>>,
-    ) -> Read<Option<Self>> {
-        let Some(own) = read(&*local.store, prefix)? else { return Ok(None) };
-        let mut foreign = HashSet::new();
-        for name in names {
-            foreign.extend(ordered_elsewhere(local, &name?)?);
-            if foreign.len() > MAX_COMMITTEES {
-                return Ok(None);
-            }
+/// Adds what the orders of these keys say to the node's own committees.
+fn with_ordered(
+    own: Named,
+    mut ordered: Ordered<'_>,
+    names: impl IntoIterator<Item = Read<KeyName>>,
+) -> Read<Named> {
+    let Some(own) = own else { return Ok(None) };
+    ordered.found.extend(own);
+    for name in names {
+        ordered.add_key(&name?)?;
+        if ordered.found.len() > MAX_COMMITTEES {
+            return Ok(None);
         }
-        Ok(Some(Self { own, foreign }))
     }
-
-    /// A foreign committee may never have had a key. So it counts only with the members that are in
-    /// the roster, and only if those are a quorum.
-    fn named(self, roster: &Roster) -> Vec<Committee> {
-        let present = self.foreign.iter().filter_map(|committee| {
-            let members = committee.members().iter().copied();
-            let members = members.filter(|m| roster.node_by_identity(&m.identity).is_some());
-            Committee::new(members.collect(), committee.threshold().get()).ok()
-        });
-        present.chain(self.own).collect::<HashSet<_>>().into_iter().collect()
-    }
-}
-
-/// Returns the committees that orders give to the versions of a key in which the node has no part.
-/// Deleted versions are left out, since their committees follow no new roster.
-fn ordered_elsewhere(local: &Local, name: &KeyName) -> Read<Vec<Committee>> {
-    let (store, mut committees) = (&*local.store, Vec::new());
-    let state = states::held(store, name)?.map(|held| held.state);
-    if state.as_ref().is_some_and(|state| state.deletion.is_some()) {
-        return Ok(committees);
-    }
-    let deleted = state.map(|state| state.version_deletions()).unwrap_or_default();
-    let mut placed: BTreeSet<KeyVersion> = deleted.into_keys().collect();
-    let mut next = records::head_order(store, &ChainId::Key(name.clone()))?;
-    let mut newest = 1;
-    while let Some(order) = next.as_ref().map(records::parse_order).transpose()? {
-        if let Some(terms) = Terms::stated(&order.action) {
-            let is_member =
-                terms.committee.members().iter().any(|m| m.identity == local.me.identity);
-            newest = newest.max(terms.newest.get());
-            for version in (terms.version.get()..=terms.newest.get()).filter_map(KeyVersion::new) {
-                let standing = records::version_key(tag::EPOCHS, name, version);
-                let has_part = store.get(Tree::Records, &standing)?.is_some();
-                // A member without a part shows that a move may not have taken place.
-                if (has_part || !is_member) && placed.insert(version) && !has_part {
-                    committees.push(seats_alone(terms.committee.clone()));
-                }
-            }
-        }
-        if (1..=newest).filter_map(KeyVersion::new).all(|version| placed.contains(&version)) {
-            break;
-        }
-        next = records::order(store, &order.predecessor)?;
-    }
-    Ok(committees)
+    Ok(Some(ordered.found.into_iter().collect()))
 }
 
 /// Reads the committees of the key versions whose record keys begin with `prefix`.
-fn read(store: &dyn Store, prefix: Vec<u8>) -> Read<Option<Vec<Committee>>> {
+fn read(store: &dyn Store, prefix: Vec<u8>) -> Read<Named> {
     let mut committees = HashSet::new();
     for record in Scan::new(store, Tree::Records, tag::EPOCHS).after(prefix.clone()) {
         let (key, bytes) = record?;

@@ -14,7 +14,7 @@ use crate::{
 };
 use quorate_rpc::Fault;
 use quorate_store::Batch;
-use quorate_types::{Action, ChainId, Event, ImportKey, Revised, SetGroup, VerifiedOrder};
+use quorate_types::{Action, Event, ImportKey, Revised, SetGroup, VerifiedOrder};
 use std::sync::atomic::Ordering;
 
 /// Applies checked orders. They are durable and logged when this returns.
@@ -75,7 +75,6 @@ pub(crate) fn reload(orders: &Orders, subject: &Revised) -> records::Read<()> {
         Revised::Access(name) => orders.keys.cache.forget(name),
         Revised::KeyState(name) => {
             orders.keys.cache.forget(name);
-            orders.keys.committees.forget();
             // Nonces that were drawn under the old state must not outlive it.
             orders.keys.nonces.forget(name);
             ecdsa::prune(&orders.keys, Some(name));
@@ -123,7 +122,8 @@ fn put(orders: &Orders, batch: Batch, order: &VerifiedOrder) -> records::Read<Ba
 /// Applies a committed order to the tables and caches in memory.
 fn update_memory(orders: &Orders, order: &VerifiedOrder) -> records::Read<()> {
     grantees::know(&orders.access.clients, &order.order().action);
-    if matches!(order.order().chain(), Some(ChainId::Key(_))) {
+    let is_resolution = matches!(order.order().action, Action::ResolveFork(_));
+    if is_resolution || order.order().chain().is_some_and(|chain| chain.key().is_some()) {
         orders.keys.committees.forget();
     }
     match &order.order().action {

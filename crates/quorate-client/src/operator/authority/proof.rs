@@ -1,12 +1,9 @@
 //! Collects the nodes' signed acknowledgements, and decides whether an order or a roster took effect.
 
 use super::{Answers, Operator};
-use crate::{
-    error::{Error, Missing, NodeRef},
-    key::Key,
-};
+use crate::error::{Error, Missing, NodeRef};
 use quorate_types::{
-    Action, Committee, Hash, NodeIndex, SetKeyState, VerifiedOrder,
+    Committee, Hash, NodeIndex, VerifiedOrder,
     authority::{
         About, Acknowledgement, Holds,
         proof::{Claim, Shortfall, stated_effect},
@@ -63,9 +60,6 @@ impl Operator {
         let acknowledged = holding(Holds::Withdrawals);
         if shortfall.is_none() && effect.withdraws {
             shortfall = self.own_shortfall(&answers, &acknowledged).await;
-        }
-        if let (None, Action::SetKeyState(state)) = (&shortfall, &order.order().action) {
-            shortfall = Box::pin(self.deleted_shortfall(&answers, state)).await;
         }
         Ok(Proof { acknowledged, shortfall })
     }
@@ -197,7 +191,8 @@ impl Operator {
         self.ask_nodes(About::Orders(orders, Committees::All), None).await
     }
 
-    /// Returns the error if too few nodes prove a claim in the committees that any node names.
+    /// Returns the error if too few nodes prove a claim in the committees that any node names. One
+    /// that no member names counts only if a quorum of it may lack the order.
     fn shortfall(
         &self,
         answers: &Answers<Acknowledgement>,
@@ -207,9 +202,15 @@ impl Operator {
     ) -> Option<Error> {
         let cluster = self.cluster();
         let nodes = cluster.roster().nodes.len();
-        let named = answers.by.values().flat_map(|answer| answer.committees.iter().flatten());
-        let committees: HashSet<&Committee> = named.collect();
-        let lowest = committees.iter().map(|committee| committee.threshold().as_usize()).min();
+        let named = || {
+            let answers = answers.by.iter();
+            answers.flat_map(|(node, a)| a.committees.iter().flatten().map(move |c| (*node, c)))
+        };
+        let committees: HashSet<&Committee> = named().map(|(_, committee)| committee).collect();
+        // The others rest on orders alone, and may never have had a key.
+        let held: HashSet<&Committee> =
+            named().filter(|(node, c)| c.member(*node).is_some()).map(|(_, c)| c).collect();
+        let lowest = held.iter().map(|committee| committee.threshold().as_usize()).min();
         let needed = match (claim, lowest) {
             // No threshold is below 2, so one missing node completes no quorum of any committee.
             _ if answers.by.values().any(|answer| answer.committees.is_none()) => nodes - 1,
@@ -219,7 +220,11 @@ impl Operator {
             (_, Some(_)) => 1,
         };
         let counts_members = is_about_key || claim != Claim::Gives;
-        let short = committees.iter().filter(|_| counts_members);
+        let counts = |c: &Committee| {
+            held.contains(c)
+                || Claim::Withdraws.shortfall(c, cluster.roster(), acknowledged).is_some()
+        };
+        let short = committees.iter().filter(|c| counts_members && counts(c));
         let short = short.filter_map(|c| claim.shortfall(c, cluster.roster(), acknowledged));
         match short.max_by_key(|short| (short.needed - short.got, short.missing.clone())) {
             Some(short) => Some(self.no_quorum(answers, &short)),
@@ -227,41 +232,6 @@ impl Operator {
                 (acknowledged.len() < needed).then(|| self.lacking(answers, acknowledged, needed))
             }
         }
-    }
-
-    /// Returns the error if the silent nodes are a quorum of a deleted version. The others name no
-    /// committee of what they have destroyed.
-    async fn deleted_shortfall(
-        &self,
-        answers: &Answers<Acknowledgement>,
-        state: &SetKeyState,
-    ) -> Option<Error> {
-        let cluster = self.cluster();
-        let roster = cluster.roster();
-        // No threshold is below 2.
-        if answers.by.len() + 1 >= roster.nodes.len() {
-            return None;
-        }
-        let is_whole = |versions: &[Key]| match state.deletion {
-            Some(_) => versions.iter().zip(1..).all(|(key, number)| key.version().get() == number),
-            None => versions.len() == state.version_deletions().len(),
-        };
-        let versions = match self.client().last_epochs(state).await {
-            Ok(versions) if is_whole(&versions) => versions,
-            Err(Error::UnknownKey { .. }) => return None,
-            // Only the silent nodes may know a version.
-            _ => return Some(self.too_few(answers, roster.nodes.len() - 1)),
-        };
-        versions.iter().find_map(|version| {
-            let committee = &version.public().committee;
-            let members = committee.members().iter();
-            let members = members.filter(|m| roster.node_by_identity(&m.identity).is_some());
-            let (got, missing): (Vec<_>, Vec<_>) =
-                members.map(|member| member.index).partition(|node| answers.by.contains_key(node));
-            let needed =
-                got.len() + missing.len().checked_sub(committee.threshold().as_usize())? + 1;
-            Some(self.no_quorum(answers, &Shortfall { got: got.len(), needed, missing }))
-        })
     }
 
     /// Returns the error if a withdrawal rests on the word of outside nodes, which may all lie.

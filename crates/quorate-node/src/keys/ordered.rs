@@ -1,0 +1,130 @@
+//! Finds the committees that orders give to key versions in which this node has no part.
+//!
+//! Only a version's holders know that it exists. If all of them are silent, or all that answer have
+//! destroyed it, the orders are the only sign that a quorum may have missed a withdrawal.
+
+use crate::{
+    lifecycle::states,
+    local::Local,
+    records::{self, Read, tag},
+};
+use quorate_store::{Store, Tree};
+use quorate_types::{
+    Action, ChainId, Committee, KeyName, KeyVersion, Member, Order, Roster, Terms,
+};
+use std::collections::{BTreeSet, HashSet};
+
+/// Collects the nodes other than this one that may hold a key, as committees.
+pub(super) struct Ordered<'a> {
+    pub(super) local: &'a Local,
+    pub(super) roster: &'a Roster,
+    /// Whether a member also reports versions that it has never had. For an order about the key
+    /// itself it must not: earlier clients would then demand more nodes for a creation.
+    pub(super) with_missed: bool,
+    pub(super) found: HashSet<Committee>,
+}
+
+impl Ordered<'_> {
+    pub(super) fn add_key(&mut self, name: &KeyName) -> Read<()> {
+        let placed = self.add_chain(name)?;
+        self.add_schedules(name, &placed)
+    }
+
+    /// Adds the newest order of each version, and returns the versions that have one.
+    fn add_chain(&mut self, name: &KeyName) -> Read<BTreeSet<KeyVersion>> {
+        let store = &*self.local.store;
+        let (mut open, mut placed) = (None, BTreeSet::new());
+        for order in chain(store, &ChainId::Key(name.clone())) {
+            let order = order?;
+            let Some(terms) = Terms::from_action(&order.action) else { continue };
+            let open = match &mut open {
+                Some(open) => open,
+                None => open.insert(without_part(store, name, terms.newest.get())?),
+            };
+            if open.contains(&terms.version) {
+                let is_destroyed = states::is_destroyed(store, name, terms.version)?;
+                self.add(terms.committee, is_destroyed);
+                // A member without a part shows that a move may not have taken place.
+                let is_move = matches!(order.action, Action::Reshare(_));
+                if is_destroyed || !is_move || !self.is_member(terms.committee) {
+                    open.remove(&terms.version);
+                    placed.insert(terms.version);
+                }
+            }
+            if open.is_empty() {
+                break;
+            }
+        }
+        Ok(placed)
+    }
+
+    fn add_schedules(&mut self, name: &KeyName, placed: &BTreeSet<KeyVersion>) -> Read<()> {
+        let store = &*self.local.store;
+        // A schedule creates no version from the first of a later one on.
+        let mut ceiling = u32::MAX;
+        for order in chain(store, &ChainId::Rotation(name.clone())) {
+            let Action::RotateKey(rotate) = order?.action else { continue };
+            let first = rotate.create.version.get();
+            let last = rotate.last_in_time().map_or(0, KeyVersion::get).min(ceiling);
+            ceiling = ceiling.min(first - 1);
+            for version in (first..=last).filter_map(KeyVersion::new) {
+                if !placed.contains(&version) && !has_part(store, name, version)? {
+                    let is_destroyed = states::is_destroyed(store, name, version)?;
+                    if self.add(&rotate.create.committee, is_destroyed) {
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a committee's other members that are in the roster, if they are a quorum. Returns whether
+    /// this node reports such a version at all.
+    fn add(&mut self, committee: &Committee, is_destroyed: bool) -> bool {
+        let is_member = self.is_member(committee);
+        if is_member && !is_destroyed && !self.with_missed {
+            return false;
+        }
+        let is_other = |member: &Member| {
+            member.identity != self.local.me.identity
+                && self.roster.node_by_identity(&member.identity).is_some()
+        };
+        let others: Vec<Member> = committee.members().iter().copied().filter(is_other).collect();
+        let threshold = committee.threshold();
+        // Earlier clients would need each of exactly `t` others.
+        if !is_member || others.len() > threshold.as_usize() {
+            self.found.extend(Committee::new(others, threshold.get()).ok());
+        }
+        true
+    }
+
+    fn is_member(&self, committee: &Committee) -> bool {
+        committee.members().iter().any(|member| member.identity == self.local.me.identity)
+    }
+}
+
+fn has_part(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<bool> {
+    Ok(store.get(Tree::Records, &records::version_key(tag::EPOCHS, name, version))?.is_some())
+}
+
+fn without_part(store: &dyn Store, name: &KeyName, newest: u32) -> Read<BTreeSet<KeyVersion>> {
+    let mut versions = BTreeSet::new();
+    for version in (1..=newest).filter_map(KeyVersion::new) {
+        if !has_part(store, name, version)? {
+            versions.insert(version);
+        }
+    }
+    Ok(versions)
+}
+
+/// Iterates over a chain's orders, from the newest back.
+fn chain(store: &dyn Store, id: &ChainId) -> impl Iterator<Item = Read<Order>> {
+    let mut next = records::head(store, id).transpose();
+    std::iter::from_fn(move || {
+        let signed = next.take()?.and_then(|hash| records::order(store, &hash)).transpose()?;
+        let order = signed.and_then(|signed| records::parse_order(&signed));
+        next = order.as_ref().ok().map(|order| Ok(order.predecessor));
+        Some(order)
+    })
+}
