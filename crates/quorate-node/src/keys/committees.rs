@@ -20,6 +20,9 @@ use std::{
     },
 };
 
+/// The most committees that a node collects from orders, so that it answers in time.
+const MAX_READ: usize = 16 * MAX_COMMITTEES;
+
 type Named = Option<Vec<Committee>>;
 
 /// The committees of all keys, which take a reading of every record.
@@ -73,14 +76,14 @@ fn with_ordered(
     names: impl IntoIterator<Item = Read<KeyName>>,
 ) -> Read<Named> {
     let Some(own) = own else { return Ok(None) };
-    ordered.found.extend(own);
     for name in names {
         ordered.add_key(&name?)?;
-        if ordered.found.len() > MAX_COMMITTEES {
+        if ordered.found.len() > MAX_READ {
             return Ok(None);
         }
     }
-    Ok(Some(ordered.found.into_iter().collect()))
+    let all = ordered.finish().map(|ordered| [own, ordered].concat());
+    Ok(all.filter(|all| all.len() <= MAX_COMMITTEES))
 }
 
 /// Reads the committees of the key versions whose record keys begin with `prefix`.

@@ -8,11 +8,15 @@ use crate::{
     local::Local,
     records::{self, Read, tag},
 };
+use quorate_crypto::MAX_COMMITTEE;
 use quorate_store::{Store, Tree};
 use quorate_types::{
     Action, ChainId, Committee, KeyName, KeyVersion, Member, Order, Roster, Terms,
 };
 use std::collections::{BTreeSet, HashSet};
+
+/// The most members of all listed committees. The lists of 128 nodes must fit into one response.
+const MAX_LISTED: usize = 1024;
 
 /// Collects the nodes other than this one that may hold a key, as committees.
 pub(super) struct Ordered<'a> {
@@ -28,6 +32,18 @@ impl Ordered<'_> {
     pub(super) fn add_key(&mut self, name: &KeyName) -> Read<()> {
         let placed = self.add_chain(name)?;
         self.add_schedules(name, &placed)
+    }
+
+    /// Returns the committees, or a [`summary`] of too many. `None` if there is no summary.
+    pub(super) fn finish(self) -> Option<Vec<Committee>> {
+        if self.found.iter().map(Committee::size).sum::<usize>() <= MAX_LISTED {
+            return Some(self.found.into_iter().collect());
+        }
+        let others =
+            self.roster.nodes.iter().filter(|node| node.identity != self.local.me.identity);
+        let others = others.map(|node| Member { index: node.index, identity: node.identity });
+        let lowest = self.found.iter().map(|committee| committee.threshold().get()).min()?;
+        summary(&Vec::from_iter(others), lowest)
     }
 
     /// Adds the newest order of each version, and returns the versions that have one.
@@ -104,6 +120,14 @@ impl Ordered<'_> {
     }
 }
 
+/// Returns committees of which any `threshold` of these nodes contain a quorum.
+fn summary(nodes: &[Member], threshold: u16) -> Option<Vec<Committee>> {
+    let parts = nodes.len().div_ceil(MAX_COMMITTEE).max(1);
+    let threshold = threshold.div_ceil(u16::try_from(parts).ok()?);
+    let parts = nodes.chunks(nodes.len().div_ceil(parts).max(1));
+    parts.map(|members| Committee::new(members.to_vec(), threshold).ok()).collect()
+}
+
 fn has_part(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<bool> {
     Ok(store.get(Tree::Records, &records::version_key(tag::EPOCHS, name, version))?.is_some())
 }
@@ -127,4 +151,28 @@ fn chain(store: &dyn Store, id: &ChainId) -> impl Iterator<Item = Read<Order>> {
         next = order.as_ref().ok().map(|order| Ok(order.predecessor));
         Some(order)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_crypto::IdentityKey;
+    use quorate_types::NodeIndex;
+
+    #[test]
+    fn summary_has_a_quorum_among_any_threshold_of_nodes() {
+        let member = |number: u8| Member {
+            index: NodeIndex::new(number.into()).unwrap(),
+            identity: IdentityKey::from_seed(&[number; 32]).public(),
+        };
+        let nodes: Vec<_> = (1..=127).map(member).collect();
+        for (count, threshold) in [(15, 2), (64, 3), (65, 3), (127, 3), (127, 4), (127, 64)] {
+            let parts = summary(&nodes[..count], threshold).unwrap();
+            let members = parts.iter().flat_map(|part| part.members());
+            assert!(members.eq(&nodes[..count]));
+            let harmless: u16 = parts.iter().map(|part| part.threshold().get() - 1).sum();
+            assert!(harmless < threshold && threshold - harmless <= 2, "{count}, {threshold}");
+        }
+        assert_eq!(summary(&nodes, 2), None);
+    }
 }
