@@ -44,16 +44,7 @@ async fn simulate(nodes: u8, keys: usize) {
     check_spread(estate.cluster.roster(), &estate.committees);
     let mut page = ListKeysRequest { page_size: 250, after: String::new() };
     for (at, committees) in (0..).step_by(250).zip(estate.committees.chunks(250)) {
-        let list = async || state.directory.list_keys(page.clone(), deadline()).await.unwrap();
-        let mut listed = list().await;
-        // On a loaded machine a node can be slow enough to count as silent for a while.
-        for _ in 0..30 {
-            if listed.keys.iter().all(|key| key.serving.len() == 5) {
-                break;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            listed = list().await;
-        }
+        let listed = state.directory.list_keys(page.clone(), deadline()).await.unwrap();
         assert_eq!(listed.keys.len(), committees.len());
         for (number, key) in (at..).zip(listed.keys) {
             assert_eq!((&*key.name, &*key.state), (Estate::name(number).as_str(), "active"));
