@@ -68,9 +68,12 @@ pub(crate) fn shim() -> &'static str {
     BUILT.get_or_init(|| {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/faults/shim.c");
         let library = concat!(env!("CARGO_TARGET_TMPDIR"), "/shim.so");
+        // Other test processes load it meanwhile, and the loader passes over a half-written one.
+        let own = format!("{library}.{}", std::process::id());
         let mut cc = Command::new("cc");
-        cc.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-O1", "-o", library, source]);
+        cc.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-O1", "-o", &own, source]);
         assert!(cc.status().unwrap().success(), "the shim does not compile");
+        fs::rename(own, library).unwrap();
         library.to_owned()
     })
 }
