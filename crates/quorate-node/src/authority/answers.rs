@@ -88,7 +88,7 @@ fn acknowledgement(
         has_seal: !seal.is_missing() && seal.get().nonce() == cluster.sealing_roster().nonce,
         held: records::count_held(&*local.store, &cluster)?,
         holds,
-        committees: authority.keys.committees.get(local, asked)?,
+        committees: authority.keys.committees.get(local, asked, orders)?,
     })
 }
 

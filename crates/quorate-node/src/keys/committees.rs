@@ -1,6 +1,6 @@
 //! Finds the committees in which a node serves, or to which it has dealt or is dealing.
 
-use super::ordered::Ordered;
+use super::ordered::{Gaps, Ordered};
 use crate::{
     local::Local,
     records::{self, Read, RecordError, Scan, tag},
@@ -23,6 +23,10 @@ use std::{
 /// The most committees that a node collects from orders, so that it answers in time.
 const MAX_READ: usize = 16 * MAX_COMMITTEES;
 
+/// The most members of the ordered committees of all keys, since 128 nodes share one response. Those of
+/// one key are never summarised: a summary can prove a withdrawal, but no grant or cancellation.
+const MAX_LISTED: usize = 1024;
+
 type Named = Option<Vec<Committee>>;
 
 /// The committees of all keys, which take a reading of every record.
@@ -40,20 +44,14 @@ impl CommitteeCache {
         self.changes.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Returns the distinct committees that are asked for; `None` if they are too many.
-    pub(crate) fn get(&self, local: &Local, asked: &Committees) -> Read<Named> {
+    /// Returns the distinct committees that are asked for beside these orders; `None` if they are too many.
+    pub(crate) fn get(&self, local: &Local, asked: &Committees, orders: &[Hash]) -> Read<Named> {
         let (store, cluster) = (&*local.store, local.cluster());
-        let ordered = |with_missed| Ordered {
-            local,
-            roster: cluster.roster(),
-            with_missed,
-            found: HashSet::new(),
-        };
         match asked {
             Committees::None => Ok(Some(Vec::new())),
             Committees::Key(name) => {
                 let own = read(store, records::versions_prefix(tag::EPOCHS, name))?;
-                with_ordered(own, ordered(false), [Ok(name.clone())])
+                with_ordered(local, own, Gaps::of(store, orders)?, usize::MAX, [Ok(name.clone())])
             }
             Committees::All => {
                 let mut latest = lock(&self.latest);
@@ -62,7 +60,13 @@ impl CommitteeCache {
                     return Ok(known.clone());
                 }
                 let names = records::key_names_after(store, "");
-                let all = with_ordered(read(store, vec![tag::EPOCHS])?, ordered(true), names)?;
+                let all = with_ordered(
+                    local,
+                    read(store, vec![tag::EPOCHS])?,
+                    Gaps::All,
+                    MAX_LISTED,
+                    names,
+                )?;
                 Ok(latest.insert((state, all)).1.clone())
             }
         }
@@ -71,18 +75,23 @@ impl CommitteeCache {
 
 /// Adds what the orders of these keys say to the node's own committees.
 fn with_ordered(
+    local: &Local,
     own: Named,
-    mut ordered: Ordered<'_>,
+    gaps: Gaps,
+    max_listed: usize,
     names: impl IntoIterator<Item = Read<KeyName>>,
 ) -> Read<Named> {
     let Some(own) = own else { return Ok(None) };
+    let cluster = local.cluster();
+    let mut ordered =
+        Ordered { local, roster: cluster.roster(), gaps, own: &own, found: HashSet::new() };
     for name in names {
         ordered.add_key(&name?)?;
         if ordered.found.len() > MAX_READ {
             return Ok(None);
         }
     }
-    let all = ordered.finish().map(|ordered| [own, ordered].concat());
+    let all = ordered.finish(max_listed).map(|ordered| [own, ordered].concat());
     Ok(all.filter(|all| all.len() <= MAX_COMMITTEES))
 }
 

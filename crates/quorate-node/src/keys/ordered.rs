@@ -11,20 +11,46 @@ use crate::{
 use quorate_crypto::MAX_COMMITTEE;
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    Action, ChainId, Committee, KeyName, KeyVersion, Member, Order, Roster, Terms,
+    Action, ChainId, Committee, Hash, KeyName, KeyVersion, Member, Order, Roster, Terms,
+    authority::proof::stated_effect,
 };
 use std::collections::{BTreeSet, HashSet};
 
-/// The most members of all listed committees. The lists of 128 nodes must fit into one response.
-const MAX_LISTED: usize = 1024;
+/// The versions without a share for which a member names the other members. Earlier clients count these
+/// as a whole committee, so it names only those that can matter to the question.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Gaps {
+    /// For the order of a ceremony, which its record proves.
+    None,
+    /// Those that it has never had, for an order that only gives.
+    Missed,
+    /// Also those that it has destroyed.
+    All,
+}
+
+impl Gaps {
+    /// Returns what the proof of these orders needs. One that the node lacks could do anything.
+    pub(super) fn of(store: &dyn Store, orders: &[Hash]) -> Read<Self> {
+        orders.iter().try_fold(Self::None, |most, hash| {
+            let Some(signed) = records::order(store, hash)? else { return Ok(Self::All) };
+            let order = records::parse_order(&signed)?;
+            let effect = stated_effect(&order);
+            Ok(match Terms::stated(&order.action) {
+                _ if effect.withdraws || effect.cancels => Self::All,
+                None => most.max(Self::Missed),
+                Some(_) => most,
+            })
+        })
+    }
+}
 
 /// Collects the nodes other than this one that may hold a key, as committees.
 pub(super) struct Ordered<'a> {
     pub(super) local: &'a Local,
     pub(super) roster: &'a Roster,
-    /// Whether a member also reports versions that it has never had. For an order about the key
-    /// itself it must not: earlier clients would then demand more nodes for a creation.
-    pub(super) with_missed: bool,
+    pub(super) gaps: Gaps,
+    /// The committees that the node names from its own records.
+    pub(super) own: &'a [Committee],
     pub(super) found: HashSet<Committee>,
 }
 
@@ -34,9 +60,9 @@ impl Ordered<'_> {
         self.add_schedules(name, &placed)
     }
 
-    /// Returns the committees, or a [`summary`] of too many. `None` if there is no summary.
-    pub(super) fn finish(self) -> Option<Vec<Committee>> {
-        if self.found.iter().map(Committee::size).sum::<usize>() <= MAX_LISTED {
+    /// Returns the committees, or a [`summary`] if they have more members. `None` if there is no summary.
+    pub(super) fn finish(self, max_listed: usize) -> Option<Vec<Committee>> {
+        if self.found.iter().map(Committee::size).sum::<usize>() <= max_listed {
             return Some(self.found.into_iter().collect());
         }
         let others =
@@ -99,7 +125,7 @@ impl Ordered<'_> {
     /// this node reports such a version at all.
     fn add(&mut self, committee: &Committee, is_destroyed: bool) -> bool {
         let is_member = self.is_member(committee);
-        if is_member && !is_destroyed && !self.with_missed {
+        if is_member && self.gaps < if is_destroyed { Gaps::All } else { Gaps::Missed } {
             return false;
         }
         let is_other = |member: &Member| {
@@ -108,8 +134,11 @@ impl Ordered<'_> {
         };
         let others: Vec<Member> = committee.members().iter().copied().filter(is_other).collect();
         let threshold = committee.threshold();
-        // Earlier clients would need each of exactly `t` others.
-        if !is_member || others.len() > threshold.as_usize() {
+        // A quorum of the others is then a quorum of a committee that counts anyway.
+        let covers = |own: &Committee| {
+            own.threshold() == threshold && others.iter().all(|m| own.members().contains(m))
+        };
+        if !(is_member && self.own.iter().any(covers)) {
             self.found.extend(Committee::new(others, threshold.get()).ok());
         }
         true
@@ -128,8 +157,10 @@ fn summary(nodes: &[Member], threshold: u16) -> Option<Vec<Committee>> {
     parts.map(|members| Committee::new(members.to_vec(), threshold).ok()).collect()
 }
 
+/// Returns whether the node names the version's committee from a record of its own.
 fn has_part(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<bool> {
-    Ok(store.get(Tree::Records, &records::version_key(tag::EPOCHS, name, version))?.is_some())
+    let get = |tag| store.get(Tree::Records, &records::version_key(tag, name, version));
+    Ok(get(tag::EPOCHS)?.is_some() && (get(tag::NEWEST)?.is_some() || get(tag::BIRTH)?.is_some()))
 }
 
 fn without_part(store: &dyn Store, name: &KeyName, newest: u32) -> Read<BTreeSet<KeyVersion>> {
