@@ -72,8 +72,8 @@ async fn deal(
     args.write_archive(&new)?;
     offer.disks.iter().for_each(|disk| println!("{}: {} shares", disk.home.display(), disk.shares));
     // That warning names the new home, which will move.
-    offer.warnings.iter().filter(|warning| !warning.starts_with("archive.toml")).for_each(warn);
-    if leaves_archive(home, args.archive()) {
+    offer.warnings.iter().filter(|w| Some(*w) != offer.archive_warning.as_ref()).for_each(warn);
+    if args.from.iter().chain([home]).any(|old| leaves_archive(old, args.archive())) {
         warn(format!(
             "the new node will not archive its log where the old one did. Before you start it, \
              write {} with a place of its own there",
@@ -150,9 +150,12 @@ fn own_disks(home: &Path, config: Option<&Config>) -> Vec<PathBuf> {
     recovery::earlier_homes(home, warn)
 }
 
-/// Returns whether the old home archives its log elsewhere than in `archive`.
+/// Returns whether an old home may archive its log elsewhere than in `archive`.
 fn leaves_archive(home: &Path, archive: Option<&Path>) -> bool {
-    let Ok(text) = fs::read_to_string(home.join("archive.toml")) else { return false };
+    let text = match fs::read_to_string(home.join("archive.toml")) {
+        Ok(text) => text,
+        Err(error) => return error.kind() != io::ErrorKind::NotFound,
+    };
     let settings: toml::Table = toml::from_str(&text).unwrap_or_default();
     let folder = settings.get("folder").and_then(toml::Value::as_str);
     let both = folder.zip(archive.and_then(|archive| path::absolute(archive).ok()));
@@ -209,6 +212,8 @@ mod tests {
             fs::write(home.path().join("archive.toml"), text).unwrap();
             assert_eq!(leaves_archive(home.path(), archive), leaves, "{text}");
         }
+        fs::write(home.path().join("archive.toml"), b"\xff\xfe").unwrap();
+        assert!(leaves_archive(home.path(), archive), "unreadable settings are not absent");
     }
 
     #[test]

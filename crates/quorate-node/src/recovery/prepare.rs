@@ -61,6 +61,8 @@ pub struct Offer {
     pub disks: Vec<DiskSummary>,
     /// What the administrator should know.
     pub warnings: Vec<String>,
+    /// The one of these warnings that asks for an archive in the new home.
+    pub archive_warning: Option<String>,
 }
 
 /// Prepares a new home unless it is prepared, and writes to `out` its berth and what the old homes
@@ -77,7 +79,13 @@ pub fn prepare(
         return Err(RecoveryError::Nothing);
     }
     check_replaceable(out)?;
-    let mut offer = Offer { node: None, code: None, disks: Vec::new(), warnings: Vec::new() };
+    let mut offer = Offer {
+        node: None,
+        code: None,
+        disks: Vec::new(),
+        warnings: Vec::new(),
+        archive_warning: None,
+    };
     let old = OldHome::open_all(from, |warning| offer.warnings.push(warning))?;
     let (mut remains, mut subject) = (Remains::default(), Hash::default());
     if let Some(folder) = out.parent() {
@@ -88,7 +96,9 @@ pub fn prepare(
             return Err(RecoveryError::HalfPrepared(new.home.clone()));
         }
         if !new.home.join(config::FILE).exists() {
-            create(new, old.first(), &mut offer.warnings)?;
+            create(new, old.first())?;
+            offer.archive_warning = archive_warning(new, &old);
+            offer.warnings.extend(offer.archive_warning.clone());
         }
         let berth = berth(new, &old)?;
         offer.node = Some(berth.body().entry.clone());
@@ -124,21 +134,20 @@ fn is_half_prepared(home: &Path) -> bool {
     has("identity.key") && ![CARD, "receiving.key", "roster.json", "store"].into_iter().any(has)
 }
 
-fn create(
-    new: &NewHome,
-    old: Option<&OldHome>,
-    warnings: &mut Vec<String>,
-) -> Result<(), RecoveryError> {
+fn create(new: &NewHome, old: Option<&OldHome>) -> Result<(), RecoveryError> {
     init(&options(new, old)?)?;
     let Some(old) = old else { return Ok(()) };
-    if old.path.join("archive.toml").exists() {
-        warnings.push(format!(
+    Ok(inherit_settings(&old.path, &new.home)?)
+}
+
+fn archive_warning(new: &NewHome, old: &[OldHome]) -> Option<String> {
+    old.iter().any(|old| old.path.join("archive.toml").exists()).then(|| {
+        format!(
             "archive.toml was not copied: the new node begins a new log, which needs a place of its \
              own. Write {} with another folder or command",
             new.home.join("archive.toml").display()
-        ));
-    }
-    Ok(inherit_settings(&old.path, &new.home)?)
+        )
+    })
 }
 
 fn options(new: &NewHome, old: Option<&OldHome>) -> Result<InitOptions, RecoveryError> {
