@@ -136,6 +136,21 @@ def test_older_records_undo_no_published_revocation(cluster: Cluster) -> None:
     assert attempt(ca, "crl --issuer root.pem")[0] == 2
 
 
+def test_new_place_loses_no_unpublished_revocation(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("QUORATE_CA_RECORDS")
+    ca = new_authority(cluster)
+    sign = "crl --issuer root.pem --out root.crl"
+    assert attempt(ca, sign) == (0, "")
+    for serial, variable in enumerate(("QUORATE_STATE", "QUORATE_CA_RECORDS"), start=1):
+        ca(f"revoke 0{serial} --unrecorded")
+        Path(variable).mkdir()
+        monkeypatch.setenv(variable, str(Path(variable).resolve()))
+        code, message = attempt(ca, sign)
+        assert code == 0 and "has recorded no list before" in message
+        assert serial in serials(x509.load_pem_x509_crl(Path("root.crl").read_bytes()))
+        assert attempt(ca, sign) == (0, "")
+
+
 def test_unfinished_copy_of_records_is_refused(cluster: Cluster) -> None:
     ca = new_authority(cluster)
     Path("records/quorate-store").write_text(json.dumps({"format": 1, "id": "0" * 32, "is_partial": True}))

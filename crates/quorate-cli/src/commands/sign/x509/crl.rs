@@ -61,7 +61,8 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     let mut signer = Signer::open(cx, &args.signing).await?;
     let records = Records::find(cx, &args.place, &signer.client, &signer.key)?;
     // A list from the wrong machine would make every revoked certificate valid again.
-    if !records.are_established().await? && !args.first && earlier_files(args).is_empty() {
+    let is_new = !records.are_established().await? && !args.first;
+    if is_new && earlier_files(args).is_empty() {
         return Err(Failure::usage(format!(
             "{records} records no earlier list: name the authority's records with --records, or its \
              last list with --previous; if it has never signed one, say --first"
@@ -71,6 +72,10 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     signer.output.contend(Content::Public)?;
     let Signer { client, key, context, output } = &signer;
     let mut revocations = records.revocations().await?;
+    let mut left = records.left_behind(cx).await?;
+    left.retain(|serial, _| !revocations.contains_key(serial));
+    records.revoke(&left, None).await?;
+    revocations.append(&mut left);
     let recorded = records.last_list().await?;
     let last = recorded.unwrap_or_default();
     let output_state = || replaced_file(out).map(|file| (file.len(), file.modified().ok()));
@@ -95,6 +100,12 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     let document = client.revocation_list(key, &authority, &list, context).await?;
     if let Some(warning) = warning {
         eprintln!("warning: {warning}");
+    }
+    if is_new {
+        eprintln!(
+            "warning: {records} has recorded no list before. If the authority has records elsewhere, \
+             this list may lack their newest revocations: name them with --records, and sign again"
+        );
     }
     // A crash before this leaves a list that nobody has, and one after it a gap in the numbers.
     let next_update = at.plus(u64::from(args.days) * Millis::DAY);

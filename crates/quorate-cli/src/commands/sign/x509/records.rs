@@ -25,7 +25,7 @@ use quorate_records::{Change, Error, Hold, Kind, Location, Missing, Store, Store
 use quorate_types::text;
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     io::{self, ErrorKind},
     path::{Path, PathBuf},
@@ -98,7 +98,7 @@ impl Records {
         let state = || cx.home().map(|home| home.state_dir().to_owned());
         let location = match &place.records {
             Some(location) => location.clone(),
-            None => state()?.join("authorities").into(),
+            None => state()?.join(DEFAULT).into(),
         };
         for warning in location.warnings() {
             eprintln!("warning: {warning}");
@@ -116,6 +116,19 @@ impl Records {
         // A name could be an alias, or come back after a recovery. A public key is one authority.
         let id = ecdsa::digest(&key.verifying_key()?.to_spki_der());
         Ok(Self { store: store.map_err(failure)?, id: hex::encode(&id[..16]) })
+    }
+
+    /// Returns the revocations that were recorded without `--records` or a state directory.
+    pub(super) async fn left_behind(&self, cx: &Context) -> Result<Revocations, Failure> {
+        let (home, mut found) = (cx.home()?, Revocations::new());
+        let dirs = BTreeSet::from([home.dir(), home.state_dir()].map(|dir| dir.join(DEFAULT)));
+        for dir in dirs {
+            if self.store.location().path() != Some(&dir) && dir.join(&self.id).exists() {
+                let store = Store::new(dir.into(), Missing::Ignore, None, None).map_err(failure)?;
+                found.extend(Self { store, id: self.id.clone() }.revocations().await?);
+            }
+        }
+        Ok(found)
     }
 
     /// Opens the records for new certificates, or warns that a read-only home can keep none.
@@ -450,6 +463,7 @@ fn failure(error: Error) -> Failure {
 
 const ISSUED: Series = Series { folder: "issued/", suffix: ".pem" };
 const REVOKED: Series = Series { folder: "revoked/", suffix: ".json" };
+const DEFAULT: &str = "authorities";
 const ORIGIN: &str = "origin";
 const LAST_LIST: &str = "last-list.json";
 const FORMAT: u64 = 1;
