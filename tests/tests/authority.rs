@@ -270,6 +270,36 @@ fn silent_committee_counts_for_any_version() {
 
 #[test]
 #[ignore = "long"]
+fn member_without_a_share_names_its_silent_peers() {
+    for members in ["1,2,3,4,5", "1,3,4,5"] {
+        let mut cluster = Cluster::of(5).threshold(3).start();
+        // In the committee of the first version, node 1 alone proves a withdrawal.
+        let create = "key create k --threshold 2 --committee 1,2 --acknowledge-fragile";
+        ok(&run(&cluster, "operator-1", create));
+        let withdrawals = ["key disable k", "client revoke client --yes"].map(|line| {
+            let file = path(&cluster, &line.replace(' ', "-"));
+            ok(&run(&cluster, "operator-1", &format!("{line} --order-out {file}")));
+            format!("order submit {file}")
+        });
+        let rotate = format!("key rotate k --threshold 3 --committee {members}");
+        let file = path(&cluster, "rotate");
+        ok(&run(
+            &cluster,
+            "operator-1",
+            &format!("{rotate} --acknowledge-fragile --order-out {file}"),
+        ));
+        // It has only the order of the second version, as if it had missed the ceremony.
+        (2..=5).for_each(|node| cluster.kill(node));
+        run(&cluster, "operator-1", &format!("--node 1 order submit {file}"));
+        for line in withdrawals {
+            let out = run(&cluster, "operator-1", &line);
+            assert_eq!(out.status.code(), Some(4), "{members}, {line}: {}", stderr(&out));
+        }
+    }
+}
+
+#[test]
+#[ignore = "long"]
 fn version_that_was_never_created_needs_no_further_node() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -514,6 +544,25 @@ fn cancellation_needs_four_of_five_nodes() {
     assert!(!ok(&run(&cluster, "operator-1", "key show k")).contains("UNPROVEN"));
     assert_eq!(listed(&cluster)["cancellation_unproven"], false);
     assert!(!ok(&run(&cluster, "operator-1", "key list")).contains("UNPROVEN"));
+}
+
+#[test]
+#[ignore = "ci"]
+fn later_state_hides_no_unproven_cancellation() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    ok(&run(&cluster, "operator-1", "key schedule-deletion k --yes"));
+    (4..=5).for_each(|node| cluster.kill(node));
+    assert_eq!(run(&cluster, "operator-1", "key cancel-deletion k").status.code(), Some(4));
+    ok(&run(&cluster, "operator-1", "key describe k --description kept"));
+    let marks = |cluster: &Cluster| {
+        let marks = |line| ok(&run(cluster, "operator-1", line)).contains("UNPROVEN");
+        ["key list", "key show k"].map(marks)
+    };
+    assert_eq!(marks(&cluster), [true; 2]);
+    assert!(stderr(&run(&cluster, "operator-1", "key cancel-deletion k")).contains("UNPROVEN"));
+    cluster.start_node(4);
+    eventually("the fourth node has it", || marks(&cluster) == [false; 2]);
 }
 
 #[test]

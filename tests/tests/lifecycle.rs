@@ -405,6 +405,7 @@ fn destruction_at_a_majority_proves_no_deletion() {
     assert_ne!(ask(&cluster, &["who-owns", "demo"])["unproven"], json!([]));
     refused(&cluster.operator(&["client", "revoke", "client", "--yes"]), 4);
     assert_eq!(listed(&cluster)["destruction_unproven"], true);
+    assert_eq!(show(&cluster, "demo")["versions"][0]["destruction_unproven"], true);
     assert!(ok(&cluster.operator(&["key", "list"])).contains("destroyed, UNPROVEN"));
 
     (4..=5).for_each(|node| cluster.start_node(node));
@@ -414,6 +415,10 @@ fn destruction_at_a_majority_proves_no_deletion() {
         key["state"] == "destroyed" && key["destruction_unproven"] == false
     });
     assert_eq!(ask(&cluster, &["who-owns", "demo"])["unproven"], json!([]));
+    eventually("their receipts prove it", || {
+        cluster.pass(Duration::from_secs(600));
+        show(&cluster, "demo")["versions"][0]["destruction_unproven"] == false
+    });
 }
 
 #[test]

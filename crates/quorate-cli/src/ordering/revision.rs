@@ -12,7 +12,9 @@ use crate::{
 };
 use quorate_board::cooling::announced_order;
 use quorate_client::{Client, Operator, PublicKey, operator::Current};
-use quorate_types::{Action, Hash, Order, Revised, VerifiedOrder, history::Topic};
+use quorate_types::{
+    Action, Hash, Order, Revised, VerifiedOrder, authority::proof::stated_effect, history::Topic,
+};
 use tokio::time::timeout;
 
 /// A subject's current value, and the command that changes it.
@@ -87,6 +89,11 @@ impl Revision {
         failure: Failure,
     ) -> Result<(), Failure> {
         self.warn_of_waiting(operator).await;
+        if let Some(base) = &self.current.base
+            && let Some(doubt) = Box::pin(cancellation_doubt(operator, base)).await
+        {
+            eprintln!("warning: UNPROVEN: {doubt}");
+        }
         // Another operator's order, or one from a file, leaves nothing in this home.
         step::complete_withdrawal(operator, self.current.base.as_ref()).await?;
         self.unfinished.resume(operator, failure).await
@@ -151,8 +158,24 @@ pub(crate) async fn ask_nodes(
     let mut lines = caveats(operator, &current);
     if let Some(base) = &current.base {
         lines.extend(doubt(operator, base).await);
+        lines.extend(Box::pin(cancellation_doubt(operator, base)).await);
     }
     InEffect { value: Some((current.value, current.base.map(|base| base.hash()))), lines }
+}
+
+/// Says why a key may still be deleted, if a cancellation before its state `base` is unproven.
+async fn cancellation_doubt(operator: &Operator, base: &VerifiedOrder) -> Option<String> {
+    // The deletion and its cancellation take a revision each.
+    let state =
+        base.key_state().filter(|s| s.revision > 2 && !stated_effect(base.order()).cancels)?;
+    match super::admin(operator).unproven_cancellations_of(vec![state.name.clone()]).await {
+        Ok(names) => names?.first().map(|name| {
+            format!(
+                "too few nodes confirm that an earlier deletion of {name} was cancelled or delayed"
+            )
+        }),
+        Err(error) => Some(error.to_string()),
+    }
 }
 
 /// Says why a client that a party lists as revoked may still be served, if it may.

@@ -7,10 +7,13 @@ use quorate_types::{
     authority::{lineage::is_marked, proof::stated_effect},
     history::Topic,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 impl Admin<'_> {
-    /// Returns the keys whose newest state cancels or postpones a deletion, and is acknowledged by
+    /// Returns the keys whose last cancellation or postponement of a deletion is acknowledged by
     /// too few members. A list shows that state as soon as one node has it. Returns `None` if the
     /// nodes are not asked, since they answer only operators.
     ///
@@ -20,15 +23,25 @@ impl Admin<'_> {
         &self,
         keys: &[ListedKey],
     ) -> Result<Option<BTreeSet<KeyName>>, AdminError> {
+        // A cancellation follows the revision that ordered the deletion.
+        let revised = keys.iter().filter(|key| key.revision > 1 && !key.is_destroyed());
+        let names = revised.filter_map(|key| KeyName::new(key.name.as_str()).ok());
+        self.unproven_cancellations_of(names.collect()).await
+    }
+
+    /// Does [`Self::unproven_cancellations`] for these names. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`AdminError::Call`].
+    #[doc(hidden)]
+    pub async fn unproven_cancellations_of(
+        &self,
+        names: Vec<KeyName>,
+    ) -> Result<Option<BTreeSet<KeyName>>, AdminError> {
         if !self.can_prove() {
             return Ok(None);
         }
-        // A cancellation follows the revision that ordered the deletion.
-        let revised = keys.iter().filter(|key| key.revision > 1 && !key.is_destroyed());
-        let topics: Vec<_> = revised
-            .filter_map(|key| KeyName::new(key.name.as_str()).ok())
-            .map(Topic::Key)
-            .collect();
+        let topics: Vec<_> = names.into_iter().map(Topic::Key).collect();
         let mut unproven = BTreeSet::new();
         if topics.is_empty() {
             return Ok(Some(unproven));
@@ -36,12 +49,18 @@ impl Admin<'_> {
         let orders = self.operator.history(&topics).await?;
         let cancellations = cancellations(&orders);
         // One question about all spares a call for each order that every node holds.
-        let hashes: Vec<_> = cancellations.iter().map(|(_, order)| order.hash()).collect();
+        let hashes: Vec<_> = cancellations.iter().map(|(_, _, newest)| newest.hash()).collect();
         let holders = self.operator.acknowledgements(&hashes).await?;
         let nodes = self.operator.cluster().roster().nodes.len();
-        for (name, order) in cancellations {
-            let is_everywhere = holders.get(&order.hash()).is_some_and(|by| by.len() == nodes);
-            if !is_everywhere && self.operator.prove(order).await?.shortfall.is_some() {
+        for (name, order, newest) in cancellations {
+            if holders.get(&newest.hash()).is_some_and(|by| by.len() == nodes) {
+                continue;
+            }
+            let is_proven = match order == newest {
+                true => self.operator.prove(order).await?.shortfall.is_none(),
+                false => self.operator.proves_cancellation(order, newest).await?,
+            };
+            if !is_proven {
                 unproven.insert(name.clone());
             }
         }
@@ -49,21 +68,24 @@ impl Admin<'_> {
     }
 }
 
-/// Returns the orders with the newest state of a key that cancel or postpone its deletion.
-fn cancellations(orders: &[VerifiedOrder]) -> Vec<(&KeyName, &VerifiedOrder)> {
-    let states = || orders.iter().filter_map(|order| Some((order.key_state()?, order)));
-    let mut newest = BTreeMap::new();
-    let mut scheduled = BTreeSet::new();
-    for (state, _) in states() {
-        let revision = newest.entry(&state.name).or_insert(state.revision);
-        *revision = state.revision.max(*revision);
-        scheduled.extend(state.deletion.map(|_| &state.name));
+/// Returns the last orders that cancel or postpone a key's deletion, each with the key's newest state.
+fn cancellations(orders: &[VerifiedOrder]) -> Vec<(&KeyName, &VerifiedOrder, &VerifiedOrder)> {
+    let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (state, order) in orders.iter().filter_map(|order| Some((order.key_state()?, order))) {
+        keys.entry(&state.name).or_default().push((state, order));
     }
-    let cancelling = states().filter(|(state, order)| {
+    let mut found = Vec::new();
+    for (name, mut states) in keys {
+        states.sort_by_key(|(state, _)| Reverse(state.revision));
+        let (top, newest) = states[0];
         // An order of an earlier release does not state whether there was a deletion to cancel.
-        newest.get(&state.name) == Some(&state.revision)
-            && stated_effect(order.order()).cancels
-            && (is_marked(order.order()) || scheduled.contains(&state.name))
-    });
-    cancelling.map(|(state, order)| (&state.name, order)).collect()
+        let was_scheduled = states.iter().any(|(state, _)| state.deletion.is_some());
+        states.retain(|(_, order)| {
+            stated_effect(order.order()).cancels && (is_marked(order.order()) || was_scheduled)
+        });
+        for (state, order) in states.iter().filter(|(s, _)| s.revision == states[0].0.revision) {
+            found.push((name, *order, if state.revision == top.revision { order } else { newest }));
+        }
+    }
+    found
 }

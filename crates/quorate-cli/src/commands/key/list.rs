@@ -22,7 +22,7 @@ use quorate_client::{
 };
 use quorate_control::{diagnostic::Diagnostic, findings::codes};
 use quorate_quorum::holders::Obstacles;
-use quorate_types::{KeyName, KeyVersion, Millis, Purpose, Scheme, Terms, history::Topic};
+use quorate_types::{Cluster, KeyName, KeyVersion, Millis, Purpose, Scheme, Terms, history::Topic};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,7 +114,8 @@ pub(crate) async fn run(cx: &Context, args: &KeyList) -> Result<ListReport, Fail
         None
     });
     let unproven = unproven.map(|names| names.iter().map(KeyName::to_string).collect());
-    Ok(ListReport { keys, obstacles, freezes, unproven, unprotected, reverted, check: args.check })
+    let (departed, check) = (departed(&operator.cluster()), args.check);
+    Ok(ListReport { keys, obstacles, departed, freezes, unproven, unprotected, reverted, check })
 }
 
 /// Reads the freezes, which only the table shows. The list is still worth showing without them.
@@ -184,6 +185,7 @@ fn is_hybrid(key: &ListedKey) -> bool {
 pub(crate) struct ListReport {
     keys: Vec<ListedKey>,
     obstacles: Obstacles,
+    departed: BTreeSet<u32>,
     freezes: Vec<Frozen>,
     /// The keys that nodes may still delete; `None` if the nodes were not asked.
     unproven: Option<BTreeSet<String>>,
@@ -220,13 +222,15 @@ impl ListReport {
 
     fn row(&self, key: &ListedKey) -> Vec<String> {
         let is_unproven = self.is_unproven(key) == Some(true);
+        let survives = may_survive(key, &self.obstacles, &self.departed);
         vec![
             key.name.clone(),
             key.version.to_string(),
             key.suite.clone(),
             format!("{} of {}", key.threshold, key.committee.len()),
-            state(key, &self.freezes, is_unproven || may_survive(key, &self.obstacles)),
-            note(key, &self.obstacles, is_unproven).unwrap_or_else(|| self.hybrid_note(key)),
+            state(key, &self.freezes, is_unproven || survives == Some(true)),
+            note(key, &self.obstacles, is_unproven, survives)
+                .unwrap_or_else(|| self.hybrid_note(key)),
         ]
     }
 
@@ -260,7 +264,9 @@ impl Render for ListReport {
                 "hybrid": is_hybrid(key), "older_not_hybrid": plain,
                 "no_longer_hybrid": self.is_reverted(key),
             });
-            joined([key_json(key, &self.obstacles, self.is_unproven(key)), hybrid])
+            let survives = may_survive(key, &self.obstacles, &self.departed);
+            let destruction = json!({ "destruction_unproven": survives });
+            joined([key_json(key, &self.obstacles, self.is_unproven(key)), destruction, hybrid])
         };
         self.keys.iter().map(entry).collect()
     }
@@ -286,23 +292,41 @@ fn key_json(key: &ListedKey, obstacles: &Obstacles, is_unproven: Option<bool>) -
         "threshold": key.threshold, "committee": key.committee, "state": key.state_name(),
         "epoch": key.epoch, "older": older, "tags": tags, "aliases": key.aliases,
         "deletion": key.deletion, "cancellation_unproven": is_unproven,
-        "destruction_unproven": may_survive(key, obstacles),
         "imported": key.imported, "exported": key.exported,
         "grants_end": key.grants_end, "closed": key.closed,
         "spare": key.is_expected(obstacles).then(|| key.spare(obstacles)),
     })
 }
 
-/// Returns whether the silent nodes could be a quorum of a key that the others have destroyed. The
-/// list has only the committee of its newest version, and no threshold is below 2.
-fn may_survive(key: &ListedKey, obstacles: &Obstacles) -> bool {
-    let members = obstacles.silent().filter(|node| key.committee.contains(node)).count();
-    let has_older = key.version > 1 && obstacles.silent().count() >= 2;
-    key.is_destroyed() && (members >= key.threshold as usize || has_older)
+/// Returns the indices of all nodes that have left the roster, or were given another identity.
+fn departed(cluster: &Cluster) -> BTreeSet<u32> {
+    let rosters = (1..cluster.roster().version).filter_map(|version| cluster.roster_at(version));
+    let nodes = rosters.flat_map(|(roster, _)| &roster.nodes);
+    nodes.filter(|n| !cluster.names(n.index, &n.identity)).map(|n| n.index.get().into()).collect()
+}
+
+/// Returns whether the silent nodes could be a quorum of a key that the others have destroyed. `None`
+/// if that takes departed nodes too: only the key's records say whether those held it.
+fn may_survive(key: &ListedKey, obstacles: &Obstacles, departed: &BTreeSet<u32>) -> Option<bool> {
+    // The list has only the committee of the newest version, and no threshold is below 2.
+    let could_use = |nodes: &BTreeSet<u32>| {
+        let members = key.committee.iter().filter(|node| nodes.contains(node)).count();
+        members >= key.threshold as usize || key.version > 1 && nodes.len() >= 2
+    };
+    let silent: BTreeSet<u32> = obstacles.silent().collect();
+    if key.is_destroyed() && could_use(&(&silent | departed)) {
+        return could_use(&silent).then_some(true);
+    }
+    Some(false)
 }
 
 /// The most urgent threat to the key's users, with the command that removes it.
-fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> Option<String> {
+fn note(
+    key: &ListedKey,
+    obstacles: &Obstacles,
+    is_unproven: bool,
+    survives: Option<bool>,
+) -> Option<String> {
     let soon = notice_horizon(now());
     let ends = key.grants_end.map(Millis).filter(|at| *at < soon);
     let name = &key.name;
@@ -310,7 +334,8 @@ fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> Option<Str
     // By urgency: a possible deletion, too few nodes, no valid grant, a grant that ends soon.
     Some(match (key.deletion.map(Millis), ends) {
         _ if is_unproven => format!("{MAY_BE_DELETED}: quorate key show {name}"),
-        _ if may_survive(key, obstacles) => {
+        _ if survives.is_none() => format!("former nodes are unchecked: quorate key show {name}"),
+        _ if survives == Some(true) => {
             format!("nodes that do not answer may still have it: quorate key show {name}")
         }
         (Some(at), _) if exists => {
@@ -353,4 +378,30 @@ fn state(key: &ListedKey, freezes: &[Frozen], is_unproven: bool) -> String {
         [(is_unproven, ", UNPROVEN"), (key.imported, ", imported"), (key.exported, ", EXPORTED")];
     // For example: `active, imported, EXPORTED`.
     marks.iter().filter(|(is, _)| *is).fold(word, |text, (_, mark)| text + mark)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_quorum::holders::Obstacle;
+
+    #[test]
+    fn silent_and_departed_nodes_leave_a_destruction_in_doubt() {
+        let mut key = ListedKey::default();
+        (key.summary.threshold, key.summary.committee) = (2, vec![1, 2, 3]);
+        for (state, version, silent, departed, expected) in [
+            ("active", 1, vec![2, 3], vec![1], Some(false)),
+            ("destroyed", 1, vec![2, 3], vec![], Some(true)),
+            ("destroyed", 1, vec![3, 4], vec![3, 5], Some(false)),
+            ("destroyed", 1, vec![3], vec![2], None),
+            ("destroyed", 2, vec![4], vec![], Some(false)),
+            ("destroyed", 2, vec![4, 5], vec![], Some(true)),
+            ("destroyed", 2, vec![], vec![4, 5], None),
+        ] {
+            (key.summary.lifecycle, key.summary.version) = (state.into(), version);
+            let obstacles = silent.iter().map(|node| (*node, Obstacle::Silent)).collect();
+            let found = may_survive(&key, &obstacles, &departed.iter().copied().collect());
+            assert_eq!(found, expected, "{state} {version} {silent:?} {departed:?}");
+        }
+    }
 }

@@ -382,6 +382,14 @@ impl ShowReport {
         self.state.as_ref()?.deletion_of(&self.cluster, version.version())
     }
 
+    /// Returns whether a version counts as destroyed, alone or with its key, while a quorum may be left.
+    fn may_survive(&self, version: &Key) -> bool {
+        let Some(state) = self.state.as_ref().filter(|state| state.reported.is_destroyed()) else {
+            return self.deletion_of(version) == Some(Deletion::Unproven);
+        };
+        !state.destruction(&self.cluster, version.version()).is_some_and(|found| found.is_proven)
+    }
+
     fn standing(&self, version: &Key) -> &'static str {
         let number = version.version();
         if let Some(deletion) = self.deletion_of(version) {
@@ -403,7 +411,11 @@ impl ShowReport {
             "version     {} {}{}{}{}{}",
             version.version(),
             self.standing(version),
-            if self.deletion_of(version) == Some(Deletion::Unproven) { " UNPROVEN" } else { "" },
+            match self.deletion_of(version) {
+                _ if !self.may_survive(version) => "",
+                Some(_) => " UNPROVEN",
+                None => " DESTRUCTION UNPROVEN",
+            },
             if version.scheme().is_hybrid() { " hybrid" } else { "" },
             if is_imported(version) { " IMPORTED" } else { "" },
             rights::mark(version)
@@ -414,7 +426,7 @@ impl ShowReport {
         json!({
             "version": version.version().get(), "epoch": version.public().epoch.number,
             "state": self.standing(version), "imported": is_imported(version),
-            "destruction_unproven": self.deletion_of(version) == Some(Deletion::Unproven),
+            "destruction_unproven": self.may_survive(version),
             "hybrid": version.scheme().is_hybrid(),
             "exportable": version.ordered().rights.exportable,
             "quick_deletion": version.ordered().rights.quick_deletion,
@@ -517,12 +529,16 @@ impl State {
         Destruction::list(cluster, &self.reported.state, &self.receipts, epochs)
     }
 
+    fn destruction(&self, cluster: &Cluster, version: KeyVersion) -> Option<Destruction> {
+        let epoch = self.deleted.iter().map(Key::public).filter(|epoch| epoch.version == version);
+        Destruction::list(cluster, &self.reported.state, &self.receipts, epoch).pop()
+    }
+
     /// Returns the stage of a version's own deletion, if operators have ordered one.
     fn deletion_of(&self, cluster: &Cluster, version: KeyVersion) -> Option<Deletion> {
         self.reported.state.version_deletions().get(&version)?;
         let has_receipt = self.receipts.1.iter().any(|receipt| receipt.of(version).is_some());
-        let epoch = self.deleted.iter().map(Key::public).filter(|epoch| epoch.version == version);
-        Some(match Destruction::list(cluster, &self.reported.state, &self.receipts, epoch).pop() {
+        Some(match self.destruction(cluster, version) {
             _ if !has_receipt => Deletion::Pending,
             Some(found) if found.is_outstanding => Deletion::Pending,
             Some(found) if found.is_proven => Deletion::Proven,

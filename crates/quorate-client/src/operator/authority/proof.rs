@@ -64,6 +64,21 @@ impl Operator {
         Ok(Proof { acknowledged, shortfall })
     }
 
+    /// Returns whether enough members hold a deletion's cancellation, or a `later` state of its key.
+    pub(crate) async fn proves_cancellation(
+        &self,
+        order: &VerifiedOrder,
+        later: &VerifiedOrder,
+    ) -> Result<bool, Error> {
+        let key = order.order().action.key().cloned();
+        let answers = self.ask_until_enough(vec![order.hash(), later.hash()], key).await?;
+        let holding = answers.by.iter().filter(|(_, answer)| {
+            matches!(answer.holds[..], [Holds::Withdrawals | Holds::Whole, _] | [_, Holds::Whole])
+        });
+        let holding = holding.map(|(node, _)| *node).collect();
+        Ok(self.shortfall(&answers, Claim::Cancels, true, &holding).is_none())
+    }
+
     /// Asks the nodes whether they follow the newest roster. If it removes an operator, it needs
     /// `n − t + 1` members of each committee, and at least `t`.
     ///
