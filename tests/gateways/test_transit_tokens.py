@@ -208,6 +208,45 @@ def test_revocations_follow_from_the_home(launch: Launcher) -> None:
         assert "revoked" in refusal(moved, revoked) and not refusal(moved, kept), options
 
 
+def test_revocations_follow_from_a_former_folder(launch: Launcher) -> None:
+    state, old, new, last = (launch.path / name for name in ("state", "old", "new", "last"))
+    for path in (old, new, last):
+        path.mkdir()
+    first = start_gateway(launch, "--state", state, "--token-dir", old)
+    kept, revoked = login(first)["client_token"], login(first)["client_token"]
+    assert call(first, "renew-self", kept, increment="1h").ok and call(first, "revoke-self", revoked).ok
+    for options in [("--token-dir", new), ()]:
+        moved = start_gateway(launch, "--state", state, *options)
+        assert "revoked" in refusal(moved, revoked), options
+        assert call(moved, "lookup-self", kept).json()["data"]["ttl"] <= 3600
+        assert str(old) not in moved.server.log()
+    shutil.rmtree(old)
+    shutil.copytree(new, old)
+    moved = start_gateway(launch, "--state", state, "--token-dir", last)
+    assert "revoked" in refusal(moved, revoked) and str(old) in moved.server.log()
+
+
+@pytest.mark.parametrize("is_default", [False, True])
+def test_new_state_knows_of_a_lost_folder(launch: Launcher, is_default: bool) -> None:
+    others = shutil.ignore_patterns("transit-tokens", "stores")
+    launch.home = shutil.copytree(launch.home, launch.path / "home", ignore=others)
+    folder = launch.home / "transit-tokens" if is_default else launch.path / "volume"
+    folder.mkdir()
+    options = () if is_default else ("--token-dir", folder)
+    first = start_gateway(launch, *options)
+    kept, revoked = login(first)["client_token"], login(first)["client_token"]
+    assert call(first, "revoke-self", revoked).ok
+    first.server.kill()
+    unmounted = folder.rename(launch.path / "unmounted")
+    if not is_default:
+        folder.mkdir()
+    moved = start_gateway(launch, "--state", launch.path / "state", *options)
+    assert call(moved, "lookup-self", revoked).status_code == 503
+    assert f"remove {launch.home}/stores/" in moved.server.log()
+    unmounted.replace(folder)
+    assert "revoked" in refusal(moved, revoked) and not refusal(moved, kept)
+
+
 def test_unrecorded_revocations_are_not_acknowledged(launch: Launcher) -> None:
     state = launch.path / "state"
     state.mkdir()

@@ -24,6 +24,7 @@ pub use {
     error::Error,
     head::{HEAD, StoreKey},
     location::Location,
+    marker::other_places,
     record::{Change, Kind, MAX_RECORD, Record},
     store::{Hold, Missing, Store, Turn},
 };

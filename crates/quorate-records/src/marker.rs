@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 /// The marker of one place.
 pub(crate) struct Marker {
     pub(crate) path: PathBuf,
+    /// Its file in an earlier state, which counts until this one has its own.
+    inherited: Option<PathBuf>,
     place: String,
 }
 
@@ -23,7 +25,6 @@ pub(crate) struct Seen {
 #[derive(Serialize, Deserialize)]
 struct Content {
     format: u32,
-    /// For people who look for a marker.
     place: String,
     #[serde(flatten)]
     seen: Seen,
@@ -32,38 +33,32 @@ struct Content {
 impl Marker {
     pub(crate) fn new(state: &Path, location: &Location) -> Result<Self, Error> {
         let place = location.canonical()?;
-        let file =
-            |place: &str| state.join("stores").join(hex::encode(&Sha256::digest(place)[..8]));
+        let file = |place: &str| state.join(FOLDER).join(hex::encode(&Sha256::digest(place)[..8]));
         let own = file(&place);
         // A URL that led an earlier release to another server must not look like a first start.
         let former = location.former_canonical().map(|place| file(&place));
         let path = former.filter(|former| former.exists() && !own.exists()).unwrap_or(own);
-        Ok(Self { path, place })
+        Ok(Self { path, inherited: None, place })
+    }
+
+    pub(crate) fn inherit(&mut self, earlier: Self) {
+        self.inherited = Some(earlier.path).filter(|path| *path != self.path && path.exists());
+    }
+
+    /// Returns the files that must go for a place to begin anew.
+    pub(crate) fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.path].into_iter().chain(&self.inherited)
     }
 
     pub(crate) fn read(&self) -> Result<Option<Seen>, Error> {
-        if !self.path.try_exists().map_err(|error| Error::io(&self.path, &error))? {
-            return Ok(None);
-        }
-        let text =
-            file::read_text(&self.path, MAX_FILE).map_err(|e| Error::Damaged(e.to_string()))?;
-        match serde_json::from_str(&text) {
-            Ok(Content { format: FORMAT, seen, .. }) => Ok(Some(seen)),
-            _ => Err(Error::damaged(
-                self.path.display(),
-                "the marker is damaged: check the store, and remove it",
-            )),
-        }
+        let first = self.files().find_map(|path| read(path).transpose()).transpose()?;
+        Ok(first.map(|content| content.seen))
     }
 
     pub(crate) fn write(&self, seen: Seen) -> Result<(), Error> {
         // Another door of this state may have seen more.
-        if self
-            .read()
-            .ok()
-            .flatten()
-            .is_some_and(|old| old.id == seen.id && old.revision >= seen.revision)
-        {
+        let old = read(&self.path).ok().flatten().map(|content| content.seen);
+        if old.is_some_and(|old| old.id == seen.id && old.revision >= seen.revision) {
             return Ok(());
         }
         let content = Content { format: FORMAT, place: self.place.clone(), seen };
@@ -74,6 +69,32 @@ impl Marker {
     }
 }
 
+/// Returns the places besides `own` for which a state has a readable marker: the absolute path of a
+/// folder, or a database's address without its credentials. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn other_places(state: &Path, own: &Location) -> Vec<String> {
+    let own = own.canonical().ok();
+    let files = std::fs::read_dir(state.join(FOLDER)).into_iter().flatten().flatten();
+    let places = files.filter_map(|file| Some(read(&file.path()).ok()??.place));
+    places.filter(|place| Some(place) != own.as_ref()).collect()
+}
+
+fn read(path: &Path) -> Result<Option<Content>, Error> {
+    if !path.try_exists().map_err(|error| Error::io(path, &error))? {
+        return Ok(None);
+    }
+    let text = file::read_text(path, MAX_FILE).map_err(|e| Error::Damaged(e.to_string()))?;
+    match serde_json::from_str(&text) {
+        Ok(content @ Content { format: FORMAT, .. }) => Ok(Some(content)),
+        _ => Err(Error::damaged(
+            path.display(),
+            "the marker is damaged: check the store, and remove it",
+        )),
+    }
+}
+
+const FOLDER: &str = "stores";
 const FORMAT: u32 = 1;
 /// Bytes of a marker, whose longest part is a path.
 const MAX_FILE: u64 = 64 * 1024;

@@ -101,13 +101,34 @@ impl Store {
         state: Option<&Path>,
         key: Option<StoreKey>,
     ) -> Result<Self, Error> {
+        let marker = state.map(|state| Marker::new(state, &location)).transpose()?;
+        Self::with_marker(location, missing, marker, key)
+    }
+
+    /// Does [`Self::new`], and goes by the marker in an `earlier` state while `state` has none.
+    pub fn inheriting(
+        location: Location,
+        missing: Missing,
+        state: &Path,
+        earlier: &Path,
+        key: Option<StoreKey>,
+    ) -> Result<Self, Error> {
+        let mut marker = Marker::new(state, &location)?;
+        marker.inherit(Marker::new(earlier, &location)?);
+        Self::with_marker(location, missing, Some(marker), key)
+    }
+
+    fn with_marker(
+        location: Location,
+        missing: Missing,
+        marker: Option<Marker>,
+        key: Option<StoreKey>,
+    ) -> Result<Self, Error> {
         let backend = Backend::new(&location)?;
         if location.path().is_none() {
             StoreKey::required(key.as_ref(), &location)?;
         }
-        let marker = state.map(|state| Marker::new(state, &location)).transpose()?;
-        let known =
-            Mutex::new(Known::new(marker.as_ref().map(Marker::read).transpose()?.flatten()));
+        let known = Mutex::new(marker.as_ref().map(Known::new).transpose()?.unwrap_or_default());
         let (opening, turns) = Default::default();
         Ok(Self(Arc::new(Inner { location, backend, missing, key, marker, known, opening, turns })))
     }

@@ -54,7 +54,7 @@ impl StoreSettings {
 }
 
 impl Door {
-    /// Opens a store whose marker is in the gateway's state.
+    /// Opens a store whose marker is in the gateway's state, or still in its home.
     pub(crate) fn store(
         &self,
         location: Location,
@@ -66,7 +66,8 @@ impl Door {
         }
         let claims = Claims::from_pairs([("gateway", self.name())]).expect("is within the limits");
         let key = key.map(|name| StoreKey::new(self.backend().client().with_claims(claims), name));
-        Store::new(location, missing, Some(&self.state_path("")), key).map_err(StartError::config)
+        Store::inheriting(location, missing, &self.state_path(""), &self.home_path(""), key)
+            .map_err(StartError::config)
     }
 
     /// Keeps the gateway from being ready while `check` fails, and keeps the store's marker current.

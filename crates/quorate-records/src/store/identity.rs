@@ -5,7 +5,7 @@ use crate::{
     error::Error,
     folder::{Folder, blocking},
     head::{HEAD, Head, StoreKey, Tagger},
-    marker::Seen,
+    marker::{Marker, Seen},
     record::{Change, Snapshot},
     timing::{TURN_WAIT, UNWRAP_PAUSE},
 };
@@ -28,8 +28,9 @@ pub(super) struct Known {
 }
 
 impl Known {
-    pub(super) fn new(marked: Option<Seen>) -> Self {
-        Self { seen: marked.clone(), marked, ..Self::default() }
+    pub(super) fn new(marker: &Marker) -> Result<Self, Error> {
+        let seen = marker.read()?;
+        Ok(Self { marked: seen.clone().filter(|_| marker.path.exists()), seen, ..Self::default() })
     }
 }
 
@@ -174,9 +175,8 @@ impl Store {
     }
 
     fn lost(&self, fault: &str, cure: &str) -> Error {
-        let marker =
-            self.0.marker.as_ref().map(|marker| format!("remove {} and ", marker.path.display()));
-        let (place, marker) = (&self.0.location, marker.unwrap_or_default());
+        let (place, files) = (&self.0.location, self.0.marker.iter().flat_map(Marker::files));
+        let marker: String = files.map(|file| format!("remove {} and ", file.display())).collect();
         Error::Lost(format!("{place} {fault}: {cure}; to accept the loss, {marker}start again"))
     }
 }

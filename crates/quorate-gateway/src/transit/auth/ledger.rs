@@ -4,14 +4,14 @@
 //! own, so that no concurrent renewal can replace it. Both begin with the time until which they
 //! matter. Nothing is cached: each request sees what any gateway has acknowledged.
 
-use super::{token::Token, unauthenticated};
+use super::{now, token::Token, unauthenticated};
 use crate::{
     base::{Door, Failure, FailureKind, StartError},
     timing::{LEDGER_MARGIN, TOKEN_CLOCK_SKEW},
 };
 use quorate_client::Millis;
 use quorate_host::{durable, sync};
-use quorate_records::{Change, Error, Kind, Missing, Store};
+use quorate_records::{Change, Error, Kind, Missing, Store, other_places};
 use std::{
     collections::{HashMap, HashSet},
     fs, io,
@@ -25,6 +25,8 @@ pub(super) struct Ledger {
     store: Store,
     /// The other default folders, whose records the store must have before any token passes.
     former: Vec<Store>,
+    /// The records that the gateway's other folders had at its start. The store gets them too.
+    elsewhere: Vec<quorate_records::Record>,
     adopted: OnceCell<()>,
     /// The records of each owner, as counted by the last sweep and since.
     counts: Mutex<HashMap<String, usize>>,
@@ -48,7 +50,7 @@ impl Ledger {
         has_logins: bool,
     ) -> Result<Self, StartError> {
         let store = match (store, dir) {
-            (Some(store), None) => return Self::with_former(door, store),
+            (Some(store), None) => return Self::with_former(door, store).await,
             (Some(_), Some(_)) => {
                 return Err(StartError::config(
                     "--store replaces --token-dir: copy that folder into it",
@@ -61,51 +63,57 @@ impl Ledger {
             (None, None) => {
                 // If this fails, so does the store, which says why.
                 let _ = durable::create_folder(&door.state_path(""));
-                door.store(door.state_path(DEFAULT).into(), Missing::Create, None)?
+                match lost_in_home(door).await? {
+                    Some(lost) => lost,
+                    None => door.store(door.state_path(DEFAULT).into(), Missing::Create, None)?,
+                }
             }
         };
-        crate::transit::watch(door, &store, None).await;
+        let fault = crate::transit::watch(door, &store, None).await;
+        // Another place is no cure for a lost folder: it would bring revoked tokens back.
         if has_logins
+            && !matches!(fault, Some(Error::Lost(_)))
             && dir.is_none()
             && let Err(error) = try_writing(&door.state_path(DEFAULT))
         {
             tracing::warn!(%error, "tokens can be neither renewed nor revoked: give --store or --token-dir");
         }
-        Self::with_former(door, store)
+        Self::with_former(door, store).await
     }
 
     /// Finds the folders that this gateway used without its `--store`, `--token-dir` or `--state`.
-    fn with_former(door: &Door, store: Store) -> Result<Self, StartError> {
+    async fn with_former(door: &Door, store: Store) -> Result<Self, StartError> {
         let mut dirs = vec![door.state_path(DEFAULT), door.home_path(DEFAULT)];
         dirs.dedup();
         dirs.retain(|dir| dir.exists() && store.location().path() != Some(dir));
         let open = |dir: PathBuf| Store::new(dir.into(), Missing::Ignore, None, None);
         let former = dirs.into_iter().map(open).collect::<Result<_, _>>();
-        Ok(Self::new(store, former.map_err(StartError::config)?))
+        let elsewhere = read_elsewhere(door, &store).await;
+        Ok(Self { elsewhere, ..Self::new(store, former.map_err(StartError::config)?) })
     }
 
     fn new(store: Store, former: Vec<Store>) -> Self {
-        Self { store, former, adopted: OnceCell::new(), counts: Mutex::default() }
+        let (elsewhere, adopted, counts) = Default::default();
+        Self { store, former, elsewhere, adopted, counts }
     }
 
     /// Adds what the store lacks of the former folders, once. Otherwise a new place would bring
     /// revoked tokens back.
     pub(super) async fn adopt_former(&self, now: Millis) -> Result<(), Error> {
         let adopt = || async {
+            self.adopt(&self.elsewhere).await?;
             for former in &self.former {
-                self.adopt(former, now).await?;
+                self.store.check().await?;
+                let (_, records) = former.changes(Kind::Tokens, None).await?;
+                self.adopt(&live(&records, now)).await?;
             }
             Ok(())
         };
         self.adopted.get_or_try_init(adopt).await.copied()
     }
 
-    async fn adopt(&self, former: &Store, now: Millis) -> Result<(), Error> {
-        self.store.check().await?;
-        let (_, records) = former.changes(Kind::Tokens, None).await?;
-        let ended = ended(&records, now);
-        let live: Vec<_> = records.iter().filter(|record| !ended.contains(&*record.name)).collect();
-        for records in live.chunks(SWEEP_BATCH) {
+    async fn adopt(&self, records: &[quorate_records::Record]) -> Result<(), Error> {
+        for records in records.chunks(SWEEP_BATCH) {
             let names: Vec<&str> = records.iter().map(|record| &*record.name).collect();
             let known = self.store.get_all(&names).await?;
             let lacking =
@@ -131,7 +139,8 @@ impl Ledger {
         match own.await {
             // Nothing was ever acknowledged here, so only the former folders can have a record.
             Err(Error::Uncreated(_)) => {
-                let mut records = Vec::new();
+                let asked = self.elsewhere.iter().filter(|record| names.contains(&&*record.name));
+                let mut records: Vec<_> = asked.cloned().collect();
                 for former in &self.former {
                     records.extend(former.get_all(names).await?);
                 }
@@ -233,6 +242,53 @@ impl Ledger {
         let text = format!("{} {}\n", record.keep_until.max(kept).0, record.end.0);
         self.store.write(&[Change::put(name, text)]).await.map_err(failed)
     }
+}
+
+/// Returns the home's default folder if it is lost, and a new `--state` would begin an empty one.
+async fn lost_in_home(door: &Door) -> Result<Option<Store>, StartError> {
+    let (new, old) = (door.state_path(DEFAULT), door.home_path(DEFAULT));
+    let home = door.home_path("");
+    if new == old || new.exists() || other_places(&home, &new.into()).is_empty() {
+        return Ok(None);
+    }
+    let store =
+        Store::new(old.into(), Missing::Ignore, Some(&home), None).map_err(StartError::config)?;
+    Ok(matches!(store.check().await, Err(Error::Lost(_))).then_some(store))
+}
+
+/// Reads the records in the other places that have a marker, such as an earlier `--token-dir`.
+/// Those may belong to other doors, so none can stop the gateway. Of two leases, the shorter counts.
+async fn read_elsewhere(door: &Door, own: &Store) -> Vec<quorate_records::Record> {
+    let states = [door.home_path(""), door.state_path("")];
+    let mut places = HashMap::new();
+    for state in &states {
+        places.extend(other_places(state, own.location()).into_iter().map(|place| (place, state)));
+    }
+    let mut found = Vec::new();
+    for (place, state) in places {
+        let read = async {
+            let dir = Some(PathBuf::from(&place)).filter(|dir| dir.is_absolute())?;
+            let store = Store::new(dir.into(), Missing::Refuse, Some(state), None).ok()?;
+            store.changes(Kind::Tokens, None).await.ok()
+        };
+        let Some((_, records)) = read.await else {
+            tracing::warn!(
+                store = place,
+                "cannot read another store that has a marker in stores/: tokens that were revoked \
+                 only there are valid here"
+            );
+            continue;
+        };
+        found.extend(live(&records, now()));
+    }
+    found.sort_by_cached_key(|it| (it.name.clone(), parse(&it.value).map(|record| record.end)));
+    found.dedup_by(|later, first| later.name == first.name);
+    found
+}
+
+fn live(records: &[quorate_records::Record], now: Millis) -> Vec<quorate_records::Record> {
+    let ended = ended(records, now);
+    records.iter().filter(|record| !ended.contains(&*record.name)).cloned().collect()
 }
 
 /// Returns the names of the records that no longer matter.
