@@ -1251,6 +1251,18 @@ fn paused_backups_are_renewed_at_a_new_node() {
 
 #[test]
 #[ignore = "long"]
+fn an_unproven_plan_holds_up_no_other() {
+    passes("plan-after-unproven-plan");
+}
+
+#[test]
+#[ignore = "long"]
+fn the_last_release_finishes_an_unproven_plan_first() {
+    passes("plan-after-unproven-plan-before-upgrade");
+}
+
+#[test]
+#[ignore = "long"]
 fn a_plan_renews_paused_backups_at_a_new_node() {
     passes("backups-planned-at-newcomer");
 }

@@ -47,6 +47,18 @@ impl Life {
     pub(super) fn apply(&mut self, course: Course) -> Result {
         self.write_file(FILE, self.model.file())?;
         let proposed = self.apply_as(0);
+        // The last release proposes nothing until an earlier plan has its proof, and names the nodes.
+        if self.model.is_earlier_release
+            && proposed.code == UNPROVEN
+            && proposed.stderr.starts_with("continuing plan")
+            && self.start_offline()?
+        {
+            return if self.model.is_possible(Step::Apply(course)) {
+                self.apply(course)
+            } else {
+                Ok(())
+            };
+        }
         if self.model.refuses_file() {
             return proposed.exits(&[USAGE]).map(drop);
         }
@@ -212,8 +224,13 @@ impl Life {
     /// A gain comes only once the restrictions before it are proven, since offline nodes would serve it
     /// without them. Operators bring those nodes back. Returns whether they now apply the file again.
     fn start_provers(&mut self, plan: &Forecast) -> Result<bool> {
+        Ok(plan.has_dependant() && self.start_offline()?)
+    }
+
+    /// Starts the offline nodes that can return. Returns whether there were any.
+    fn start_offline(&mut self) -> Result<bool> {
         let away = self.model.away;
-        for step in away.iter().map(Step::Start).filter(|_| plan.has_dependant()) {
+        for step in away.iter().map(Step::Start) {
             if self.model.is_possible(step) {
                 self.act(step)?;
             }
