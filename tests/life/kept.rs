@@ -1263,6 +1263,12 @@ fn the_last_release_finishes_an_unproven_plan_first() {
 
 #[test]
 #[ignore = "long"]
+fn a_destroyed_rsa_version_is_lost_after_a_rescue() {
+    passes("destroyed-rsa-version-after-rescue");
+}
+
+#[test]
+#[ignore = "long"]
 fn a_plan_renews_paused_backups_at_a_new_node() {
     passes("backups-planned-at-newcomer");
 }

@@ -128,8 +128,13 @@ impl Life {
                         // A client that may not read a key keeps its pin of a lost one with the same name.
                         let has_old_pin = !recoveries.is_empty()
                             && matches!(result, Err(Error::WrongPurpose { .. }));
-                        let is_refused =
-                            is_open || has_old_pin || result.as_ref().is_err_and(is_refusal);
+                        // The client itself refuses a deleted version that a recovery has left out.
+                        let is_void = version.is_left_out
+                            && result.as_ref().is_err_and(|error| error.code() == "version_lost");
+                        let is_refused = is_open
+                            || has_old_pin
+                            || is_void
+                            || result.as_ref().is_err_and(is_refusal);
                         ensure!(
                             is_refused,
                             Refused,
