@@ -7,11 +7,15 @@ use super::{
     mock::{Behaviour, start},
     request,
 };
-use crate::api::{keys::KeysService, orders::OrdersService};
+use crate::{
+    api::{keys::KeysService, orders::OrdersService},
+    state::State,
+};
 use quorate_rpc::{
     Deadline,
     v1::{
-        EvaluateRequest, HeadsRequest, ListKeysRequest, keys_server::Keys, orders_server::Orders,
+        EvaluateRequest, HeadsRequest, ListKeysRequest, ListKeysResponse, keys_server::Keys,
+        orders_server::Orders,
     },
 };
 use quorate_types::{
@@ -22,7 +26,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use std::{
     collections::{BTreeMap, HashSet},
     sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::task::JoinSet;
 
@@ -44,7 +48,7 @@ async fn simulate(nodes: u8, keys: usize) {
     check_spread(estate.cluster.roster(), &estate.committees);
     let mut page = ListKeysRequest { page_size: 250, after: String::new() };
     for (at, committees) in (0..).step_by(250).zip(estate.committees.chunks(250)) {
-        let listed = state.directory.list_keys(page.clone(), deadline()).await.unwrap();
+        let listed = read_page(&state, &page).await;
         assert_eq!(listed.keys.len(), committees.len());
         for (number, key) in (at..).zip(listed.keys) {
             assert_eq!((&*key.name, &*key.state), (Estate::name(number).as_str(), "active"));
@@ -61,6 +65,22 @@ async fn simulate(nodes: u8, keys: usize) {
         let members = members(&estate.committees[number]);
         assert!(answers.len() >= 3 && answers.iter().all(|answer| members.contains(&answer.node)));
     }
+}
+
+/// Reads a page again if it lacks a member, but only if a busy machine has delayed it for so long that
+/// a node may count as silent.
+async fn read_page(state: &State, page: &ListKeysRequest) -> ListKeysResponse {
+    const LEAST_SILENCE: Duration = Duration::from_secs(1);
+    for _ in 0..10 {
+        let begun = Instant::now();
+        let listed = state.directory.list_keys(page.clone(), deadline()).await.unwrap();
+        let is_whole = listed.keys.iter().all(|key| key.serving == key.committee);
+        if is_whole || begun.elapsed() < LEAST_SILENCE {
+            return listed;
+        }
+        println!("the page after {:?} lacks a node after {:?}", page.after, begun.elapsed());
+    }
+    panic!("ten readings of the page after {:?} lack a node", page.after);
 }
 
 fn check_spread(roster: &Roster, committees: &[Committee]) {
