@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ["c4365b7", "07f6352", "52f0912", "0aeb894"]
+RELEASES = ["c4365b7", "07f6352", "52f0912", "0aeb894", "8e029a8"]
 WITH_MANDATES = RELEASES[2:]
 WITH_REFRESH_RULE = RELEASES[3:]
 NODES = [f"node-{index + 1}" for index in range(5)]
