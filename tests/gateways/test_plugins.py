@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 import os
+import shlex
 import socket
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -18,6 +19,8 @@ from cryptography.hazmat.primitives.hashes import SHA256, SHA512
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from harness import BIN, ROOT, RSA, Cluster, Launcher, program, run
+from manual import blocks, section, steps
+from postgres import Postgres
 from transit_client import b64, start_gateway
 
 TOFU = """
@@ -88,10 +91,24 @@ def test_clevis_binds_a_luks_volume(cluster: Cluster) -> None:
         "disk",
         "passphrase",
     )
-    config = json.dumps({"key": cluster.create_key("wrap"), "id": "web-1"})
+    key = cluster.create_key("wrap")
+    config = json.dumps({"key": key, "id": "web-1"})
+
+    def opens(slot: int) -> bool:
+        passphrase = run("clevis", "luks", "pass", "-d", "disk", "-s", str(slot)).stdout
+        test = (cryptsetup, "open", "--test-passphrase", f"-S{slot}", "disk")
+        return run(*test, stdin=passphrase).returncode == 0
+
     run("clevis", "luks", "bind", "-y", "-d", "disk", "-k", "passphrase", "quorate", config)
-    passphrase = run("clevis", "luks", "pass", "-d", "disk", "-s", "1").stdout
-    assert run(cryptsetup, "open", "--test-passphrase", "-S1", "disk", stdin=passphrase).returncode == 0
+    assert opens(1)
+    cluster.rotate(key)
+    for step in steps(section("gateways/clevis", "Key rotation")):
+        line = step.command.replace("/dev/sdb1", "disk").replace('"disks"', f'"{key}"')
+        # These options answer the questions at a terminal.
+        line = line.replace(" bind ", " bind -y -k passphrase ").replace(" unbind ", " unbind -f ")
+        run("bash", "-o", "pipefail", "-c", line)
+    cluster.operator("key", "disable", key, "--version=1")
+    assert opens(2)
 
 
 def test_opentofu_state_needs_a_quorum(cluster: Cluster) -> None:
@@ -109,6 +126,90 @@ def test_opentofu_state_needs_a_quorum(cluster: Cluster) -> None:
         run("quorate-gateway", "opentofu", "--key", cluster.create_key(), stdin=base64.b64decode(metadata))
     output = (tofu, "output", "-no-color", "-raw", "password")
     check_that_the_quorum_decides(cluster, key, lambda: run(*output).stdout == b"correct horse")
+
+
+class Stack:
+    """A configuration from the manual's blocks, with a key of its own in place of `demo`."""
+
+    def __init__(self, name: str, key: str) -> None:
+        self.path, self.key = Path(name), key
+        self.path.mkdir()
+
+    def write(self, **files: str) -> None:
+        for name, text in files.items():
+            (self.path / f"{name}.tf").write_text(text.replace('"demo"', f'"{self.key}"'))
+
+    def run(self, line: str, workspace: str = "default") -> str:
+        env = {"TF_WORKSPACE": workspace, "TF_CLI_ARGS": "-no-color"}
+        return run(*shlex.split(line), stdin=b"yes\n", cwd=self.path, env=env).stdout.decode()
+
+
+def test_opentofu_moves_remote_states_as_the_manual_says(cluster: Cluster, postgres: Postgres) -> None:
+    program("tofu")
+    key, other = cluster.create_key("wrap"), cluster.create_key("wrap")
+    [encryption], [reading], [marker], [moving] = (
+        blocks(section("gateways/opentofu", title), "hcl")
+        for title in (
+            "Try it",
+            "Read another configuration's state",
+            "Key rotation",
+            "Move to another key or context",
+        )
+    )
+    rewrite, disable, check = steps(section("gateways/opentofu", "Key rotation"))
+    database = f"host={postgres.path} port={postgres.port} user=admin dbname={postgres.create_database()}"
+    connection = f'conn_str = "{database} sslmode=disable"'
+    writer, reader = Stack("writer", key), Stack("reader", key)
+    writer.write(
+        backend=f'terraform {{\nbackend "pg" {{ {connection} }}\n}}',
+        encryption=encryption,
+        output='output "password" { value = "correct horse" }',
+    )
+    # The reader's own state has a provider of the same name as the writer's, with another context.
+    own = encryption.replace("stack=network", "stack=reader")
+    reader.write(
+        encryption=own.replace("encryption {\n", f"encryption {{\n{reading}"),
+        source=f"""
+        data "terraform_remote_state" "network" {{
+          backend = "pg"
+          config = {{ {connection} }}
+        }}
+        output "password" {{ value = data.terraform_remote_state.network.outputs.password }}""",
+    )
+    writer.run("tofu init")
+    writer.run("tofu workspace new staging", "staging")
+    for workspace in ("default", "staging"):
+        writer.run("tofu apply", workspace)
+
+    cluster.rotate(key)
+    assert "correct horse" in reader.run("tofu plan")
+    # An apply without changes leaves this workspace under the old version.
+    writer.run("tofu apply", "staging")
+    writer.write(marker=marker, pending='resource "terraform_data" "pending" {}')
+    writer.run(rewrite.command)
+    cluster.operator(*disable.command.replace("demo", key).split()[1:])
+    assert writer.run(check.command).splitlines() == check.shown
+    assert "correct horse" in reader.run("tofu plan")
+    with pytest.raises(RuntimeError, match="disabled"):
+        writer.run(check.command, "staging")
+    cluster.operator("key", "enable", key, "--version=1")
+
+    # The second time, the default workspace has the resource already.
+    cluster.rotate(key)
+    for workspace in ("default", "staging"):
+        writer.run(rewrite.command, workspace)
+    for version in (1, 2):
+        cluster.operator("key", "disable", key, f"--version={version}")
+    for workspace in ("default", "staging"):
+        assert writer.run(check.command, workspace).splitlines() == check.shown
+
+    moving = moving.replace('"other"', f'"{other}"')
+    writer.write(encryption=encryption.replace("state { method = method.aes_gcm.quorate }", moving))
+    writer.run(rewrite.command)
+    moved = encryption.replace('"demo", "--context", "stack=network"', f'"{other}"')
+    writer.write(encryption=moved.replace('"quorate"', '"next"').replace(".quorate", ".next"))
+    cluster.operator("key", "disable", key)
+    assert writer.run("tofu output -raw password") == "correct horse"
 
 
 def test_opentofu_writes_only_what_it_can_read(cluster: Cluster) -> None:
