@@ -341,11 +341,22 @@ def test_old_results_outlast_rotation_and_refresh(api: Api, cluster: Cluster) ->
     signer = cluster.create_key("sign")
     old = api.grpc("Encrypt", key=key, plaintext=b"old").ciphertext
     signature = api.grpc("Sign", key=signer).signature
+    deriver, wrapper = cluster.create_key("derive"), cluster.create_key("wrap")
+    derived = api.grpc("Derive", key=deriver, input=b"alice")
+    wrapped = api.grpc("Wrap", key=wrapper, plaintext=b"old")
     cluster.refresh(key)
-    cluster.rotate(key)
-    cluster.rotate(signer)
+    for name in (key, signer, deriver, wrapper):
+        cluster.rotate(name)
     eventually(lambda: api.grpc("Encrypt", key=key).version == api.grpc("GetKey", key=signer).version == 2)
+    eventually(lambda: api.grpc("Wrap", key=wrapper).version == api.grpc("GetKey", key=deriver).version == 2)
     assert api.grpc("Decrypt", ciphertext=old).plaintext == b"old"
+    assert api.grpc("Derive", key=deriver, input=b"alice", version=derived.version) == derived
+    assert api.grpc("Derive", key=deriver, input=b"alice").secret != derived.secret
+    unwrapped = api.grpc("Unwrap", key=wrapper, wrapped=wrapped.wrapped, version=wrapped.version)
+    assert unwrapped.plaintext == b"old"
+    moved = api.grpc("Reencrypt", ciphertext=old).ciphertext
+    cluster.operator("key", "disable", key, "--version=1")
+    assert api.grpc("Decrypt", ciphertext=moved).plaintext == b"old"
     assert api.grpc("Verify", key=signer, signature=signature).version == 1
     with fails(StatusCode.INVALID_ARGUMENT, "version 2"):
         api.grpc("Verify", key=signer, signature=signature, version=2)

@@ -246,6 +246,25 @@ def test_curl_gets_a_data_key_without_plaintext(key: str) -> None:
     assert set(answer) == {"KeyId", "KeyPairSpec", "PublicKey", "PrivateKeyCiphertextBlob"}
 
 
+def test_stored_values_follow_a_rotation(kms: Any, cluster: Cluster, tmp_path: Path) -> None:
+    key, file = cluster.create_key("wrap"), tmp_path / "secrets.yaml"
+    sops = with_sops(f"{ARN}:key/{key}")
+    file.write_bytes(sops.encrypt(SECRET))
+    blob = kms.encrypt(KeyId=key, Plaintext=SECRET)["CiphertextBlob"]
+    request = {"KeyId": cluster.create_key("derive"), "Message": SECRET, "MacAlgorithm": "HMAC_SHA_256"}
+    made = kms.generate_mac(**request)
+    cluster.rotate(key)
+    cluster.rotate(request["KeyId"])
+
+    eventually(lambda: outcome(kms.verify_mac, **request, Mac=made["Mac"]) == "KMSInvalidMacException")
+    assert kms.verify_mac(**request | {"KeyId": made["KeyId"]}, Mac=made["Mac"])["MacValid"]
+    eventually(lambda: kms.list_key_rotations(KeyId=key)["Rotations"] != [])
+    moved = kms.re_encrypt(CiphertextBlob=blob, DestinationKeyId=key)["CiphertextBlob"]
+    run("sops", "rotate", "-i", file)
+    cluster.operator("key", "disable", key, "--version=1")
+    assert kms.decrypt(CiphertextBlob=moved)["Plaintext"] == sops.decrypt(file.read_bytes()) == SECRET
+
+
 def test_signatures_verify_elsewhere_and_after_rotation(kms: Any, cluster: Cluster) -> None:
     key = cluster.create_key("sign")
     request = {"KeyId": key, "Message": os.urandom(4096), **ED25519}

@@ -17,7 +17,8 @@ from kmip.pie.exceptions import KmipOperationFailure
 from kmip.pie.objects import SecretData, SymmetricKey
 
 from authority import Authority
-from harness import ROOT, Cluster, Launcher, eventually, free_port, restart_under_load, run
+from harness import BIN, ROOT, Cluster, Launcher, eventually, free_port, restart_under_load, run
+from manual import section, steps
 
 AES = enums.CryptographicAlgorithm.AES
 
@@ -298,6 +299,10 @@ def test_quorum_derives_and_logs_every_get(launch: Launcher, cluster: Cluster) -
         cluster.rotate(key)
         eventually(lambda: client.create(AES, 256).startswith("q1-2-"))
         assert client.get(identifier).value == value
+        [step] = steps(section("gateways/kmip", "If the store is lost"))
+        line = step.command.replace("--key kmip", f"--key {key}").replace("VERSION", identifier.split("-")[1])
+        env = {"ID": identifier, "QUORATE_HOME": str(cluster.home), "PATH": f"{BIN}:{os.environ['PATH']}"}
+        assert run("bash", "-c", line, env=env).stdout[:32] == value
         with cluster.quorum_lost(), fails(ResultReason.GENERAL_FAILURE, "no quorum"):
             client.get(identifier)
 

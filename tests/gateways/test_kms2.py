@@ -28,6 +28,7 @@ from harness import (
     run,
     write_secret,
 )
+from manual import section, steps
 
 DEPLOY = ROOT / "deploy"
 
@@ -80,6 +81,18 @@ class Kubernetes(ApiServer):
         )
         return run("etcdctl", f"--endpoints={self.etcd}", "get", f"/registry/secrets/default/{name}").stdout
 
+    def rewrite_secrets(self) -> None:
+        """Replaces each Secret with itself, as `kubectl replace` does."""
+        for secret in self.request("/api/v1/secrets").json()["items"]:
+            path = "/api/v1/namespaces/{namespace}/secrets/{name}".format(**secret["metadata"])
+            self.request(path, secret, "PUT").raise_for_status()
+
+    def stored_versions(self) -> list[str]:
+        """Returns the key versions that the manual's command finds in etcd."""
+        [listing] = steps(section("gateways/kubernetes", "Rotation"))
+        ids = run("bash", "-c", listing.command, env={"ETCDCTL_ENDPOINTS": self.etcd}).stdout.decode().split()
+        return [key_id.rpartition(":")[2] for key_id in ids]
+
     def can_read(self, name: str) -> bool:
         secret = self.request(f"/api/v1/namespaces/default/secrets/{name}").json()
         return secret.get("data") == {"password": "aHVudGVyMg=="}
@@ -103,6 +116,9 @@ def test_apiserver_recovers_when_the_quorum_returns(
     assert b"k8s:enc:kms:v2:quorate:" in stored
     assert f":{key}:1".encode() in stored
     assert b"hunter2" not in stored
+    # Until the API server has a new key id, it writes no unchanged Secret.
+    kubernetes.rewrite_secrets()
+    assert kubernetes.create_secret("old") == stored
 
     kubernetes.server.kill()
     cluster.refresh(key)
@@ -114,6 +130,10 @@ def test_apiserver_recovers_when_the_quorum_returns(
     eventually(lambda: kubernetes.can_read("old"))
     assert f":{key}:2".encode() in kubernetes.create_secret("new")
     assert all(request["claims"]["kms2.uid"] for request in cluster.requests(key))
+    assert kubernetes.stored_versions() == ["1", "2"]
+    kubernetes.rewrite_secrets()
+    assert kubernetes.stored_versions() == ["2"]
+    assert kubernetes.can_read("old")
 
     # An API server is slow to start, so this one also validates the manifests.
     for group, manifest in zip(("api/v1", "apis/apps/v1"), manifests(), strict=True):

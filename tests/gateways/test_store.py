@@ -47,15 +47,17 @@ def own_home(launch: Launcher) -> None:
 class Replica:
     """A Transit and a KMIP gateway on one store, with a state of their own."""
 
-    def __init__(self, launch: Launcher, authority: Authority, store: Argument, *flags: str) -> None:
+    def __init__(
+        self, launch: Launcher, authority: Authority, store: Argument, *flags: str, wrap_key: str = WRAP
+    ) -> None:
         self.port, self.probes, self.kmip_probes = (free_port() for _ in range(3))
         self.authority = authority
         self.state = Path(tempfile.mkdtemp(dir=launch.path))
         shared = ("--store", store, "--state", self.state, *flags)
         probes = f"--metrics-listen=127.0.0.1:{self.probes}"
-        self.transit: Transit = start_gateway(launch, *shared, "--kv-key", WRAP, probes)
+        self.transit: Transit = start_gateway(launch, *shared, "--kv-key", wrap_key, probes)
         listen = ("--listen", f"127.0.0.1:{self.port}", *authority.mutual_tls())
-        keys = ("--key", DERIVE, "--wrap-key", WRAP, f"--metrics-listen=127.0.0.1:{self.kmip_probes}")
+        keys = ("--key", DERIVE, "--wrap-key", wrap_key, f"--metrics-listen=127.0.0.1:{self.kmip_probes}")
         self.server = launch.gateway("kmip", *listen, *shared, *keys, endpoint=self.port)
         self.pem = str(authority.issue("db").rename(self.state / "db.pem"))
 
@@ -170,6 +172,22 @@ def test_replicas_share_all_and_outlast_a_crash(
     assert "master.qrt" in rows and written[0] in rows
     for secret in ("precious", "versioned", "master key", b"master key".hex(), PASSWORD):
         assert secret not in rows + first.transit.server.log() + second.server.log()
+
+
+def test_records_outlast_rotations_of_their_keys(
+    cluster: Cluster, launch: Launcher, postgres: Postgres
+) -> None:
+    key, wrap, authority = cluster.create_key("wrap"), cluster.create_key("wrap"), Authority(launch.path)
+    url, new_url = (postgres.url(postgres.create_database()) for _ in range(2))
+    replica = Replica(launch, authority, url, "--create-store", f"--store-key={key}", wrap_key=wrap)
+    written = replica.fill()
+    cluster.rotate(key)
+    cluster.rotate(wrap)
+    replica.restart()
+    replica.assert_serves(*written)
+    store(cluster, "copy", url, "--to", new_url, "--store-key", key)
+    cluster.operator("key", "disable", key, "--version=1")
+    Replica(launch, authority, new_url, f"--store-key={key}", wrap_key=wrap).assert_serves(*written)
 
 
 def test_database_alters_and_swaps_nothing(cluster: Cluster, launch: Launcher, postgres: Postgres) -> None:

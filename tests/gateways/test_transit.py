@@ -122,6 +122,22 @@ def test_openbao_unseals_only_with_a_quorum(cluster: Cluster, launch: Launcher, 
     transit.server.restart()
     server.start()
     assert eventually(lambda: bao.read("cubbyhole/note")["data"]) == {"text": "kept"}
+    # That start has moved the root key to the new version.
+    server.stop()
+    cluster.operator("key", "disable", key, "--version=1")
+    server.start()
+    assert eventually(lambda: bao.read("cubbyhole/note")["data"]) == {"text": "kept"}
+
+
+def test_sops_moves_a_file_to_the_new_version(cluster: Cluster, launch: Launcher, transit: Transit) -> None:
+    key, file = cluster.create_key("wrap"), write_secret(launch.path / "a.yaml", "password: hunter2\n")
+    sops, recipient = program("sops"), f"--hc-vault-transit={transit.url}/v1/transit/keys/{key}"
+    run(sops, "encrypt", "-i", recipient, file, env=transit.env)
+    cluster.rotate(key)
+    eventually(lambda: transit.write(f"encrypt/{key}", plaintext="")["key_version"] == 2)
+    run(sops, "rotate", "-i", file, env=transit.env)
+    cluster.operator("key", "disable", key, "--version=1")
+    assert run(sops, "decrypt", file, env=transit.env).stdout == b"password: hunter2\n"
 
 
 @pytest.mark.parametrize("purpose", ["wrap", "decrypt"])
@@ -162,6 +178,8 @@ def test_stored_values_need_no_gateway(cluster: Cluster, transit: Transit) -> No
     assert payload(mac).hex() == derived[:64].decode()
     cluster.rotate(key)
     assert transit.write(f"verify/{key}", input=b64(message), hmac=mac)["valid"]
+    eventually(lambda: transit.write(f"hmac/{key}", input=b64(message))["hmac"] != mac)
+    assert transit.write(f"hmac/{key}", input=b64(message), key_version=1)["hmac"] == mac
 
 
 def test_signatures_verify_under_the_listed_keys(cluster: Cluster, transit: Transit) -> None:

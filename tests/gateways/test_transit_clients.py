@@ -12,7 +12,8 @@ import shutil
 import hvac
 import pytest
 
-from harness import Cluster, Launcher, program, run
+from harness import Cluster, Launcher, eventually, program, run
+from manual import blocks, section, steps
 from transit_client import ROLE, TOKEN, b64, start_gateway
 
 TOFU = """
@@ -46,6 +47,12 @@ def test_opentofu_encrypts_its_state(cluster: Cluster, launch: Launcher) -> None
             tofu("output")
     cluster.refresh(key)
     cluster.rotate(key)
+    assert b"correct horse" in tofu("output")
+    rotation = section("gateways/opentofu", "Key rotation")
+    (launch.path / "marker.tf").write_text(blocks(rotation, "hcl")[0])
+    eventually(lambda: transit.write(f"encrypt/{key}", plaintext="")["key_version"] == 2)
+    tofu(*steps(rotation)[0].command.split()[1:], "-auto-approve")
+    cluster.operator("key", "disable", key, "--version=1")
     assert b"correct horse" in tofu("output")
 
 

@@ -263,6 +263,8 @@ def test_convergent_ciphertexts_have_the_documented_format(
     first.write(f"keys/{name}/rotate")
     rewrapped = first.write(f"rewrap/{name}", ciphertext=ciphertext, **CONTEXT)["ciphertext"]
     assert rewrapped == first.write(f"encrypt/{name}", **TEXT, **CONTEXT)["ciphertext"] != ciphertext
+    assert first.write(f"encrypt/{name}", **TEXT, **CONTEXT, key_version=1)["ciphertext"] == ciphertext
+    assert second.write(f"decrypt/{name}", ciphertext=ciphertext, **CONTEXT) == TEXT
     assert second.write(f"decrypt/{name}", ciphertext=rewrapped, **CONTEXT) == TEXT
     for wrong in (rows[1], f"vault:v1:{b64(payload(ciphertext)[:-1])}", f"vault:v1:{b64(head)}"):
         assert refusal(second, f"decrypt/{name}", ciphertext=wrong, **CONTEXT).startswith("400")
