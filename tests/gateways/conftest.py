@@ -1,8 +1,12 @@
-"""Fixtures of all gateway tests. Tests share one cluster, so a test that changes a key creates its own."""
+"""Fixtures of all gateway tests, and how the tests are divided among workers.
+
+A worker runs whole files. Its tests share one cluster, so a test that changes a key creates its own.
+"""
 
 from __future__ import annotations
 
 import os
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,6 +17,24 @@ from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from harness import RSA, Cluster, Launcher
 from postgres import Postgres, running_postgres
+
+# These files begin first, so that no worker is left alone with one of them at the end.
+LONGEST = ("charts", "transit", "plugins", "kmip", "leaving_vault", "workloads", "transit_keys", "hybrid")
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    ranks = {f"test_{name}.py": rank for rank, name in enumerate(LONGEST)}
+    items.sort(key=lambda item: ranks.get(item.path.name, len(ranks)))
+
+
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """Returns one more than the cores, since tests often wait. A single file runs in pytest's own process."""
+    paths = {argument.partition("::")[0] for argument in config.args}
+    if len(paths) == 1 and paths.pop().endswith(".py"):
+        return 0
+    cores = len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count() or 1
+    # Each worker starts a cluster, and a run is never shorter than its longest file.
+    return min(cores + 1, 8)
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -6,8 +6,8 @@ import contextlib
 import itertools
 import json
 import os
+import random
 import re
-import secrets
 import shutil
 import signal
 import socket
@@ -106,14 +106,32 @@ def reserve_port(port: int) -> None:
             _reserved.append(holder.dup())
 
 
-# These ports are below the kernel's ephemeral range, so no connection takes one while its server restarts.
-_ports = itertools.count(12_000 + secrets.randbelow(18_000))
+def _own_ports() -> Iterator[int]:
+    """Yields ports that no other worker or run of these tests uses. A UDP socket claims each block of them.
+
+    They are below the kernel's ephemeral range, so no connection takes one while its server restarts.
+    """
+    size = 100
+    blocks = range(12_000, 30_000, size)
+    for first in random.SystemRandom().sample(blocks, len(blocks)):
+        with socket.socket(type=socket.SOCK_DGRAM) as claim:
+            try:
+                claim.bind(("127.0.0.1", first))
+            except OSError:
+                continue
+            _reserved.append(claim.dup())
+        yield from range(first, first + size)
+
+
+_ports = _own_ports()
+_ports_lock = threading.Lock()
 
 
 def free_port() -> int:
     """Returns an unused port on 127.0.0.1, and never the same one twice."""
     while True:
-        port = next(_ports)
+        with _ports_lock:
+            port = next(_ports)
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
             return port
