@@ -271,6 +271,7 @@ def test_settings_without_an_end_are_refused(tmp_path: Path, server: str) -> Non
     assert b"larger than 1048576 bytes" in run(*limited, "run", "--home", tmp_path, check=False).stderr
 
 
+@pytest.mark.large
 def test_alert_rules_fire_as_described() -> None:
     unpacked = shutil.which("promtool", path=f"{os.environ.get('QUORATE_CLIENTS')}/debian/usr/bin")
     run(unpacked or program("promtool"), "test", "rules", ROOT / "deploy/prometheus/quorate.rules.test.yml")

@@ -498,7 +498,13 @@ def test_python_example_is_logged_with_its_user(launch: Launcher, cluster: Clust
 
 
 @pytest.mark.parametrize(
-    "command", ["bash round_trip.sh", "node round_trip.mjs", "java RoundTrip.java", "go run round_trip.go"]
+    "command",
+    [
+        "bash round_trip.sh",
+        "node round_trip.mjs",
+        "java RoundTrip.java",
+        pytest.param("go run round_trip.go", marks=pytest.mark.large),
+    ],
 )
 def test_http_example(api: Api, keys: dict[str, str], command: str) -> None:
     name, *arguments = command.split()

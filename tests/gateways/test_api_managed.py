@@ -364,7 +364,7 @@ def test_unclear_approvals_are_refused(api: Api, signer: str) -> None:
         assert refused.error == "invalid" and text in refused.message
 
 
-@pytest.mark.parametrize("language", ["node", "go"])
+@pytest.mark.parametrize("language", ["node", pytest.param("go", marks=pytest.mark.large)])
 def test_example_signs_once_approved(launch: Launcher, cluster: Cluster, signer: str, language: str) -> None:
     api = Api(launch)
     if language == "node":

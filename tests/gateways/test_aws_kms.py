@@ -157,7 +157,10 @@ def failure_text(tool: Tool, ciphertext: bytes, caplog: pytest.LogCaptureFixture
     return " ".join(f"{failure.value} {caplog.text}".replace("|", "").split())
 
 
-@pytest.mark.parametrize("make_tool", [with_boto3, with_encryption_sdk, with_sops, with_cli, with_curl])
+@pytest.mark.parametrize(
+    "make_tool",
+    [with_boto3, with_encryption_sdk, with_sops, pytest.param(with_cli, marks=pytest.mark.large), with_curl],
+)
 def test_client_through_the_life_of_a_key(
     cluster: Cluster, gateway: Server, make_tool: Callable[[str], Tool], caplog: pytest.LogCaptureFixture
 ) -> None:

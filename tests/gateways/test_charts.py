@@ -193,6 +193,7 @@ def test_sidecar_serves_its_application_alone(site: Site, gateway: Gateway) -> N
     assert pod.stop() == [0]
 
 
+@pytest.mark.large
 def test_replicas_share_a_database_that_is_copied(site: Site, postgres: Postgres) -> None:
     plane, database, authority = site.plane, postgres.create_database(), Authority(site.path, "vault")
     for name, purpose in (("store", "wrap"), ("kmip", "derive")):
@@ -260,6 +261,7 @@ keys_file = "login.json"
 """
 
 
+@pytest.mark.large
 def test_cloud_doors_have_replicas_without_a_volume(site: Site) -> None:
     plane, authority = site.plane, Authority(site.path, "clouds")
     site.order("key", "create", "documents", "--purpose=wrap", "--client=shop")
@@ -314,6 +316,7 @@ def test_cloud_doors_have_replicas_without_a_volume(site: Site) -> None:
     assert workspace_of_new_replica("unwrap", **wrapped) == {"key": HELLO}
 
 
+@pytest.mark.large
 def test_upgrade_keeps_identity_and_applies_settings(site: Site) -> None:
     for name, setting in (("node-2", "log_format"), ("coordinator-1", "log")):
         site.upgrade(name, f'--set=settings={setting} = "json"')
@@ -324,6 +327,7 @@ def test_upgrade_keeps_identity_and_applies_settings(site: Site) -> None:
         site.await_log(name, '"level":"INFO"')
 
 
+@pytest.mark.large
 def test_pod_is_renewed_and_starts_again(site: Site, gateway: Gateway) -> None:
     ciphertext, node = gateway.encrypt(), site.server("node-2")
     page = (ROOT / "docs/operate/identity-rotation.md").read_text()
@@ -347,6 +351,7 @@ def test_pod_is_renewed_and_starts_again(site: Site, gateway: Gateway) -> None:
     site.await_nodes()
 
 
+@pytest.mark.large
 def test_pod_with_an_empty_volume_replaces_its_node(site: Site, gateway: Gateway) -> None:
     ciphertext = gateway.encrypt()
     site.pods["node-3"].stop()

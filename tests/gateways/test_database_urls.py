@@ -96,7 +96,8 @@ def random_url(
     return f"{start}@{','.join(servers)}{path}?{'&'.join(query)}", env
 
 
-@pytest.mark.parametrize("count", [60, pytest.param(1000, marks=pytest.mark.large)])
+@pytest.mark.large
+@pytest.mark.parametrize("count", [60, 1000])
 def test_urls_lead_where_they_lead_psql(cluster: Cluster, server: Postgres, count: int) -> None:
     seed, dead, reached = int(os.environ.get("QUORATE_SEED", count)), free_port(), 0
     rng = random.Random(seed)

@@ -36,6 +36,7 @@ def insured() -> Iterator[tuple[InsuredCluster, Launcher, Postgres]]:
             cluster.kill()
 
 
+@pytest.mark.large
 def test_killed_replicas_and_database_lose_nothing(launch: Launcher, postgres: Postgres) -> None:
     keys = launch.cluster.create_key("wrap"), launch.cluster.create_key("derive")
     gateways = start_gateways(launch, postgres.url(postgres.create_database()), *keys)

@@ -211,6 +211,7 @@ def test_age_lets_no_weaker_recipient_join(cluster: Cluster) -> None:
             assert b"quantum" in result.stderr or b"not hybrid" in result.stderr, result.stderr
 
 
+@pytest.mark.large
 def test_benchmark_compares_in_turns(cluster: Cluster) -> None:
     keys = ("--key=wrap", "--against", cluster.create_key("wrap"), "--seconds=0", "--batch=8")
     rows = json.loads(cluster.client("--output=json", "bench", "compare", *keys))["ratios"]

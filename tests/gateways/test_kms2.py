@@ -164,6 +164,7 @@ def test_key_id_follows_versions_not_epochs(cluster: Cluster, launch: Launcher, 
     restart_under_load(plugin.server, round_trip)
 
 
+@pytest.mark.large
 def test_namesake_after_a_recovery_has_its_own_id(tmp_path: Path, messages: ModuleType) -> None:
     cluster = Cluster(tmp_path / "cluster")
     launch = Launcher(cluster, tmp_path)

@@ -202,6 +202,7 @@ def test_nginx_workers_outlive_restart_and_reload(token: Token, launch: Launcher
         nginx.stop()
 
 
+@pytest.mark.large
 def test_jarsigner_finds_the_key_and_its_chain(token: Token) -> None:
     store = ("-keystore", "NONE", "-storetype", "PKCS11", "-storepass", "unused")
     store += ("-addprovider", "SunPKCS11", "-providerArg", java_config(token))

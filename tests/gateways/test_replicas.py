@@ -121,6 +121,7 @@ def test_every_door_looks_again_before_refusing(
     assert len({entry["claims"]["gateway"] for entry in refused}) == len(uses)
 
 
+@pytest.mark.large
 def test_transit_replica_follows_a_recreated_key(launch: Launcher, cluster: Cluster) -> None:
     prefix = f"--key-prefix={cluster.give_mandate()}"
     first, second = start_gateway(launch, prefix), start_transit(launch, cluster.home, prefix)
@@ -170,6 +171,7 @@ class Holder:
         return result.returncode, json.loads(result.stdout or result.stderr)
 
 
+@pytest.mark.large
 def test_successor_serves_the_keys_of_its_mandate(launch: Launcher, cluster: Cluster) -> None:
     prefix = cluster.give_mandate()
     flag = f"--key-prefix={prefix}"

@@ -79,7 +79,7 @@ class Agent:
         return self.path / kind
 
 
-@pytest.mark.parametrize("tool", ["ssh-keygen", "git"])
+@pytest.mark.parametrize("tool", ["ssh-keygen", pytest.param("git", marks=pytest.mark.large)])
 def test_signing_follows_the_life_of_a_key(cluster: Cluster, launch: Launcher, tool: str) -> None:
     agent = Agent(launch)
     sign = agent.sign_and_verify

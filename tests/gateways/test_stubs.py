@@ -49,6 +49,7 @@ def java(folder: Path) -> list[Argument]:
     return [program("java"), "-cp", classes, "RoundTrip"]
 
 
+@pytest.mark.large
 @pytest.mark.parametrize("build", [go, java])
 def test_grpc_example(cluster: Cluster, launch: Launcher, build: Callable[[Path], list[Argument]]) -> None:
     port = free_port()

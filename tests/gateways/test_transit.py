@@ -68,7 +68,14 @@ def encrypt_with_sops(transit: Transit, key: str) -> Callable[[], bool]:
     return lambda: sops("decrypt", stdin=encrypted) == document
 
 
-@pytest.mark.parametrize("encrypt", [encrypt_with_hvac, encrypt_with_bao, encrypt_with_sops])
+@pytest.mark.parametrize(
+    "encrypt",
+    [
+        encrypt_with_hvac,
+        pytest.param(encrypt_with_bao, marks=pytest.mark.large),
+        pytest.param(encrypt_with_sops, marks=pytest.mark.large),
+    ],
+)
 def test_clients_follow_the_life_of_a_key(
     cluster: Cluster, transit: Transit, encrypt: Callable[[Transit, str], Callable[[], bool]]
 ) -> None:

@@ -45,7 +45,8 @@ def start_servers(cluster: Cluster, launch: Launcher) -> tuple[Transit, Transit]
     return gateway, vault
 
 
-@pytest.mark.parametrize("count", [400, pytest.param(10_000, marks=pytest.mark.large)])
+@pytest.mark.large
+@pytest.mark.parametrize("count", [400, 10_000])
 def test_random_requests_get_vaults_answers(cluster: Cluster, launch: Launcher, count: int) -> None:
     seed = int(os.environ.get("QUORATE_SEED", count))
     generator, servers = Generator(seed), start_servers(cluster, launch)

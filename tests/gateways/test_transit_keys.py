@@ -69,6 +69,7 @@ def delete(transit: Transit, path: str) -> None:
     assert transit.request("DELETE", path).status_code == 204
 
 
+@pytest.mark.large
 def test_recreated_key_is_found_after_a_recovery(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path / "cluster")
     launch = Launcher(cluster, tmp_path)

@@ -261,6 +261,7 @@ def test_status_and_shape_match_openbao(
     assert shape(actual.json()) == shape(expected.json())
 
 
+@pytest.mark.large
 def test_managed_keys_follow_openbao(cluster: Cluster, launch: Launcher, openbao: Side) -> None:
     def tell(transit: Transit) -> Iterator[tuple[str, int, Any]]:
         last = ""

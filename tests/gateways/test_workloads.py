@@ -211,6 +211,7 @@ def test_idle_gateway_renews_with_the_replaced_token(site: Site, launch: Launche
     assert site.decrypt_at(url).ok
 
 
+@pytest.mark.large
 def test_gateway_outlasts_outages_of_provider_and_issuer(
     site: Site, launch: Launcher, tmp_path: Path
 ) -> None:
