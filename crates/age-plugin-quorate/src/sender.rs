@@ -4,6 +4,7 @@ use crate::{CertifiedRecipient, Error, Identity, Recipient, home};
 use quorate_client::{
     Client, EncryptionKey,
     ErrorKind::{Clock, NoQuorum, Timeout, Unavailable},
+    is_retired,
 };
 use std::{env, time::Duration};
 
@@ -15,11 +16,13 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<S
         Some(trusted) => trusted_recipient(text, &trusted.to_string_lossy())?,
         None => text.parse()?,
     };
+    let home = home::find_home(&Identity::new(&recipient, None));
+    // Without the connection to age, this optional check never prompts for a passphrase.
+    let Ok(client) = home.and_then(|home| home::client(&home, None)) else {
+        return Ok((recipient, None));
+    };
+    let key = &recipient.0;
     let lookup = async {
-        let home = home::find_home(&Identity::new(&recipient, None))?;
-        // Without the connection to age, this optional check never prompts for a passphrase.
-        let client = home::client(&home, None)?;
-        let key = &recipient.0;
         let (state, layer, hint) = tokio::join!(
             check_state(&client, key),
             check_layer(&client, key),
@@ -31,13 +34,13 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<S
         Ok(Ok(hint)) => Ok((recipient, hint)),
         Ok(Err(error @ (Error::Disabled(_) | Error::NotHybrid(_)))) => Err(error),
         // Encryption to a recipient needs no home, no grant and no network.
-        _ => Ok((recipient, None)),
+        _ => refuse_seen_deletion(&client, key).map(|()| (recipient, None)),
     }
 }
 
 /// Refuses a recipient that somebody has assembled from the point of a hybrid version.
 async fn check_layer(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
-    let known = client.key_version(key.name().as_str(), key.version()).await?;
+    let known = client.version_record(key.name().as_str(), key.version()).await?;
     if known.scheme().is_hybrid() && !key.is_hybrid() {
         return Err(Error::NotHybrid(key.name().clone()));
     }
@@ -46,7 +49,7 @@ async fn check_layer(client: &Client, key: &EncryptionKey) -> Result<(), Error> 
 
 async fn rotation_hint(client: &Client, key: &EncryptionKey) -> Result<Option<String>, Error> {
     let (name, version) = (key.name(), key.version());
-    let newest = client.key(name.as_str()).await?.version();
+    let newest = client.key_record(name.as_str()).await?.version();
     Ok((newest > version).then(|| {
         format!(
             "key {name} has version {newest}, but this recipient encrypts to version {version}: \
@@ -68,14 +71,22 @@ fn trusted_recipient(text: &str, trusted: &str) -> Result<Recipient, Error> {
 /// Fails if the cluster reports that a key is disabled, being deleted, or not granted.
 pub(crate) async fn check_state(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
     match client.state_for_use(key.name().as_str()).await {
-        Ok(state) if state.deletion.is_some() || state.disabled.includes(key.version()) => {
-            Err(Error::Disabled(key.name().clone()))
-        }
+        Ok(state) if is_retired(&state, key.version()) => Err(Error::Disabled(key.name().clone())),
         // Only an outage passes: operators withdraw the grants before they delete a key.
         Err(error) if !matches!(error.kind(), Clock | NoQuorum | Timeout | Unavailable) => {
             Err(error.into())
         }
-        _ => Ok(()),
+        Err(_) => refuse_seen_deletion(client, key),
+        Ok(_) => Ok(()),
+    }
+}
+
+/// Fails if the home has seen a version's deletion, which neither an outage nor a lie undoes.
+fn refuse_seen_deletion(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
+    match client.pinned_deletion(key.name(), key.version()) {
+        Ok(Some(_)) => Err(Error::Disabled(key.name().clone())),
+        // A damaged home counts as none.
+        Ok(None) | Err(_) => Ok(()),
     }
 }
 

@@ -47,7 +47,9 @@ fn advice(kind: ErrorKind) -> &'static str {
     match kind {
         ErrorKind::InvalidCiphertext => "Check the file and its context.",
         ErrorKind::Denied => "Ask an operator for a grant.",
-        ErrorKind::Disabled | ErrorKind::PendingDeletion => "Ask an operator to enable the key.",
+        ErrorKind::Disabled => "Ask an operator to enable the key.",
+        ErrorKind::PendingDeletion => "Ask an operator whether the deletion can be cancelled.",
+        ErrorKind::Destroyed => "Nothing brings the key back.",
         ErrorKind::Tampering => "Alert the operators: the error names a party that lied.",
         _ if kind.is_retryable() => "Try again later.",
         // Later releases may add kinds.

@@ -26,7 +26,7 @@ use crate::{
         report::{GrantEnds, Report},
         sharing::Sharing,
     },
-    trust::state::Trusted,
+    trust::{facts::is_local, state::Trusted},
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis};
@@ -162,14 +162,27 @@ impl Client {
 
     /// Fetches, verifies and pins the newest version of a key, by its name or an alias.
     ///
+    /// A key that decrypts comes with [its state](Key::state), which is fetched at the same time. If it
+    /// awaits deletion or is destroyed, the key is returned, and encryption under it refuses.
+    ///
     /// If the cluster is unreachable or does not show the key to this client, returns the newest
-    /// pinned version, so that encryption keeps working. That version may precede a rotation, even
-    /// one that made the key hybrid.
+    /// pinned version with the last state that the client saw, so that encryption keeps working. They
+    /// may precede a deletion, or a rotation, even one that made the key hybrid.
     ///
     /// # Errors
     /// [`Error::UnknownKey`], or [`Error::Verification`] with the party that sent a record which
     /// does not verify or contradicts the pin.
     pub async fn key(&self, name: &str) -> Result<Key, Error> {
+        self.0.beside_state(&key_name(name)?, Box::pin(self.key_record(name)), is_local).await
+    }
+
+    /// Looks a key up like [`Client::key`], without its state. It is for callers that do not encrypt, or
+    /// that follow the state themselves. Not a stable interface.
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    #[doc(hidden)]
+    pub async fn key_record(&self, name: &str) -> Result<Key, Error> {
         let name = key_name(name)?;
         match self.0.newest_key(&name, false).await {
             // The name may be an alias, unless it is pinned as the name of a key.
@@ -181,19 +194,22 @@ impl Client {
             }
             // Encryption needs neither the cluster nor a grant, so the pin is enough.
             Err(error) if error.is_outage() || error.is_denied() => {
-                self.pinned_key(name.as_str())?.ok_or(error)
+                self.pinned_record(name)?.ok_or(error)
             }
             other => other,
         }
     }
 
     /// Returns the newest pinned version of a key, by its name or an alias, without asking the
-    /// cluster. The key may have been rotated since it was pinned.
+    /// cluster. The key may have been rotated or deleted since it was pinned.
     ///
     /// # Errors
     /// If the name is invalid, or a pin is unreadable or does not verify.
     pub fn pinned_key(&self, name: &str) -> Result<Option<Key>, Error> {
-        let name = key_name(name)?;
+        Ok(self.pinned_record(key_name(name)?)?.map(|key| self.0.with_pinned_state(key)))
+    }
+
+    fn pinned_record(&self, name: KeyName) -> Result<Option<Key>, Error> {
         // Keys are pinned under their own names, so an alias needs its pin too.
         let name = self.0.believed_alias(&name)?.unwrap_or(name);
         match self.0.newest_pin(&name)? {
@@ -204,9 +220,30 @@ impl Client {
 
     /// Returns one version of a key from its pin, or else fetches, verifies and pins it.
     ///
+    /// A pinned version comes with the last state that the client saw, so it has
+    /// [the risk of a kept key](Key#data-loss). [`Client::key`] brings that state up to date.
+    ///
     /// # Errors
     /// The same as for [`Client::key`].
     pub async fn key_version(&self, name: &str, version: KeyVersion) -> Result<Key, Error> {
+        let named = key_name(name)?;
+        match self.0.known_version(&named, version)? {
+            Some(key) if is_local(&key) => Ok(self.0.with_last_state(key).await),
+            Some(key) => Ok(key),
+            None => {
+                let record = Box::pin(self.version_record(name, version));
+                self.0.beside_state(&named, record, is_local).await
+            }
+        }
+    }
+
+    /// Is to [`Client::key_version`] what [`Client::key_record`] is to [`Client::key`]. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    #[doc(hidden)]
+    pub async fn version_record(&self, name: &str, version: KeyVersion) -> Result<Key, Error> {
         let name = key_name(name)?;
         match self.0.key_version(&name, version).await {
             // A pinned name is never tried as an alias, or a false "not found" could redirect it.
@@ -229,6 +266,7 @@ impl Client {
         let mut versions = Vec::new();
         for version in (1..newest.version().get()).filter_map(KeyVersion::new) {
             match self.0.key_version(newest.name(), version).await {
+                Ok(key) if newest.state().is_some() => versions.push(self.0.with_pinned_state(key)),
                 Ok(key) => versions.push(key),
                 // This version's ceremony never finished, and the next version replaced it.
                 Err(error) if error.is_key_unseen() => {}

@@ -3,6 +3,7 @@
 mod ciphertext;
 #[doc(hidden)]
 pub mod codes;
+pub(crate) mod deletion;
 mod diagnosis;
 pub(crate) mod home;
 mod import;
@@ -98,8 +99,9 @@ impl fmt::Display for Culprit {
 /// or [`Error::code`].
 #[derive(Debug, Error)]
 pub enum Error {
-    /// Nodes signed refusals, and too few others remain for a quorum.
-    #[error("refused: {} ({}{})", refusal::rule(*.reason, nodes), join(nodes), on_item(*.item))]
+    /// Nodes signed refusals, and too few others remain for a quorum. Without nodes, the client itself
+    /// has refused to encrypt under a key that awaits deletion or is destroyed.
+    #[error("refused: {}{}", refusal::rule(*.reason, nodes), refusers(nodes, *.item))]
     Refused {
         /// The reason that most of the refusing nodes gave.
         reason: RefusalReason,
@@ -361,8 +363,12 @@ fn join<T: fmt::Display>(items: &[T]) -> String {
     }
 }
 
-fn on_item(item: Option<usize>) -> String {
-    item.map_or(String::new(), |i| format!("; item {i}"))
+fn refusers(nodes: &[NodeRef], item: Option<usize>) -> String {
+    match (nodes, item) {
+        ([], None) => String::new(),
+        (_, None) => format!(" ({})", join(nodes)),
+        (_, Some(item)) => format!(" ({}; item {item})", join(nodes)),
+    }
 }
 
 #[cfg(test)]

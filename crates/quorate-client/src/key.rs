@@ -2,6 +2,7 @@
 
 pub mod ecdsa;
 pub(crate) mod encryption_key;
+pub(crate) mod state;
 pub(crate) mod verifying_key;
 
 use crate::{
@@ -30,9 +31,15 @@ use std::{
 
 /// One version of a key, verified from the pinned fingerprint. Cheap to clone.
 ///
-/// Encryption is local: it needs no node, no coordinator and no grant.
+/// Encryption is local: it needs no node, no coordinator and no grant. It refuses a key that awaited
+/// deletion or was destroyed [when it was looked up](Key::state).
+///
+/// # Data loss
+/// A `Key` that you keep does not learn of a later deletion. It goes on encrypting, and nobody can
+/// decrypt the result once the key is destroyed. Call [`Client::key`](crate::Client::key) again well
+/// within the waiting period of a deletion, which is normally at least 7 days.
 #[derive(Clone, Debug)]
-pub struct Key(Arc<Inner>);
+pub struct Key(Arc<Inner>, Option<Arc<state::SeenState>>);
 
 #[derive(Debug)]
 struct Inner {
@@ -96,7 +103,7 @@ impl Key {
         // Nor has an RSA key: no node would decrypt with its carrier.
         let point = point.filter(|_| !public.scheme().is_rsa());
         let point = point.and_then(|p| EncodedPoint::new(p).ok());
-        Ok(Self(Arc::new(Inner {
+        let inner = Inner {
             fingerprint: *cluster.fingerprint(),
             public: point,
             ecdsa_public_key: commitments.constant().curve_point(),
@@ -105,7 +112,8 @@ impl Key {
             public_shares: OnceLock::new(),
             verified,
             epoch,
-        })))
+        };
+        Ok(Self(Arc::new(inner), None))
     }
 
     /// Returns the key's name.
@@ -182,7 +190,8 @@ impl Key {
     ///
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does not decrypt; [`Error::Invalid`] for more than
-    /// 256 TiB.
+    /// 256 TiB; [`Error::Refused`] for a key that [was seen](Key::state) to await deletion or to be
+    /// destroyed. A disabled key only logs a warning.
     pub fn encrypt(&self, plaintext: &[u8], context: &EncryptionContext) -> Result<Vec<u8>, Error> {
         let (head, sealer) = self.encapsulate(context)?;
         payload::seal(head, sealer, plaintext)
@@ -214,6 +223,7 @@ impl Key {
         // Keys that derive or wrap are over ristretto255 too. Encryption to them would succeed, and
         // nodes would refuse to decrypt.
         self.must_take_heads()?;
+        self.must_be_kept()?;
         let version = (&self.0.fingerprint, self.name(), self.version());
         Ok(encryption_key::encapsulate(version, &self.binding()?, self.hybrid(), context))
     }

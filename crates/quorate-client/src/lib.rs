@@ -80,9 +80,11 @@ pub use disk::{
 };
 pub use error::{CiphertextError, Culprit, Error, Missing, NodeRef, PinError, kind::ErrorKind};
 #[doc(hidden)]
-pub use error::{codes as error_codes, released::MissingCause};
+pub use error::{codes as error_codes, deletion::Deletion, released::MissingCause};
 pub use evidence::{audit, custody, log, tail::LogTail, witnesses};
 pub use formats::{FormatError, SignatureFileError, jws, minisign, ssh, x509};
+#[doc(hidden)]
+pub use key::state::is_retired;
 pub use key::{Key, ecdsa, encryption_key::EncryptionKey, verifying_key::VerifyingKey};
 pub use network::api::{
     ClusterStatus, CoordinatorTransport, Heads, KeySummary, KeysPage, ListedKey, ListedPage,

@@ -44,15 +44,24 @@ impl Inner {
         name: &KeyName,
         version: KeyVersion,
     ) -> Result<Key, Error> {
+        match self.known_version(name, version)? {
+            Some(key) => Ok(key),
+            None => self.fetch_key(name, Some(version), false).await,
+        }
+    }
+
+    /// Returns a version of a key from memory or from its pin.
+    pub(crate) fn known_version(
+        &self,
+        name: &KeyName,
+        version: KeyVersion,
+    ) -> Result<Option<Key>, Error> {
         // A stale epoch is harmless here: the public key never changes, and a request learns from
         // the nodes' replies that the shares have moved.
-        if let Some(key) = self.trusted.cached(name, version) {
-            return Ok(key);
+        match self.trusted.cached(name, version) {
+            Some(key) => Ok(Some(key)),
+            None => self.pinned_key(name, version),
         }
-        if let Some(key) = self.pinned_key(name, version)? {
-            return Ok(key);
-        }
-        self.fetch_key(name, Some(version), false).await
     }
 
     /// Returns the key in the newest epoch that the client has verified. Callers may keep a [`Key`]

@@ -71,7 +71,10 @@ impl Engine {
     fn key(&self, py: Python<'_>, key: Named) -> PyResult<Call> {
         let (name, version) = key;
         self.0.start(py, move |task| async move {
-            Ok(records(&look_up(&task.client, &name, version).await?))
+            Ok(records(&match key_version(version) {
+                Some(version) => task.client.key_version(&name, version).await?,
+                None => task.client.key(&name).await?,
+            }))
         })
     }
 
@@ -227,7 +230,8 @@ impl Engine {
     ) -> PyResult<Call> {
         let (name, version) = key;
         self.0.start(py, move |task| async move {
-            let (oaep, key) = (oaep.parse()?, look_up(&task.client, &name, version).await?);
+            let oaep = oaep.parse()?;
+            let key = task.client.key_with_state(&name, key_version(version)).await?;
             Ok(key.encrypt_oaep(&oaep, &plaintext.0)?)
         })
     }

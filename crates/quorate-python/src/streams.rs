@@ -8,7 +8,7 @@ use crate::{
     session::Task,
     values::Secret,
 };
-use quorate_client::{Client, EncryptionContext, Error, Key, Purpose, Report};
+use quorate_client::{Client, EncryptionContext, Error, Key, Report};
 use std::{
     io,
     pin::Pin,
@@ -49,9 +49,7 @@ pub(crate) async fn reencrypt(
     to_context: &EncryptionContext,
 ) -> Result<Report, Error> {
     // A key that cannot encrypt is refused before anything is decrypted.
-    if to.public().purpose != Purpose::Wrap {
-        to.sender_key()?;
-    }
+    to.must_seal()?;
     let broken = |error| Error::Io { what: "passing the plaintext on", error };
     // The inlet outlives both sides, so only a complete plaintext ends. A truncated one would
     // otherwise become a valid, shorter ciphertext.

@@ -95,20 +95,27 @@ pub(crate) fn nodes(report: &Report) -> Nodes {
     (indices(&report.nodes), indices(&report.liars), Vec::new())
 }
 
-/// Returns the records of a key's birth and of its newest epoch.
-pub(crate) fn records(key: &Key) -> (Vec<u8>, Vec<u8>) {
-    (key.record().to_bytes(), key.epoch().record().to_bytes())
+/// The records of a key's birth and of its newest epoch, then the refusal and the warning with which its
+/// state meets encryption.
+type Records = (Vec<u8>, Vec<u8>, Option<Failure>, Option<String>);
+
+pub(crate) fn records(key: &Key) -> Records {
+    let (refusal, warning) = match key.check_state() {
+        Ok(warning) => (None, warning),
+        Err(deletion) => (Some(Error::from(deletion).into()), None),
+    };
+    (key.record().to_bytes(), key.epoch().record().to_bytes(), refusal, warning)
 }
 
-/// Looks a version of a key up, or else the newest.
+/// Looks a version of a key up, or else the newest, for an operation that the nodes decide.
 pub(crate) async fn look_up(
     client: &Client,
     name: &str,
     version: Option<NonZeroU32>,
 ) -> Result<Key, Error> {
     match key_version(version) {
-        Some(version) => client.key_version(name, version).await,
-        None => client.key(name).await,
+        Some(version) => client.version_record(name, version).await,
+        None => client.key_record(name).await,
     }
 }
 

@@ -131,7 +131,8 @@ impl StoreKey {
     }
 
     async fn key(&self) -> Result<Key, Error> {
-        let key = self.client.key(&self.name).await.map_err(|error| failed(&self.name, &error))?;
+        let key =
+            self.client.key_record(&self.name).await.map_err(|error| failed(&self.name, &error))?;
         // Anybody can encrypt to a public key.
         if key.public().purpose != Purpose::Wrap {
             return Err(Error::Setting(format!(

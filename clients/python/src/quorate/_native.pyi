@@ -14,7 +14,7 @@ _Oaep: TypeAlias = tuple[str, str, bytes]
 #: The nodes that answered, liars and suspects.
 _Nodes: TypeAlias = tuple[list[int], list[int], list[int]]
 #: The records of a key's birth and of its newest epoch.
-_Records: TypeAlias = tuple[bytes, bytes]
+_Records: TypeAlias = tuple[bytes, bytes, _Failure | None, str | None]
 #: The name of an error's class, its message, and its attributes in JSON.
 _Failure: TypeAlias = tuple[str, str, str]
 _Made: TypeAlias = Call[tuple[list[bytes], _Nodes]]

@@ -110,8 +110,9 @@ class Session:
         return known
 
     async def key(self, call: Call[_Records]) -> Key:
-        records = await self.result(call)
-        return _key(self.cluster, *records)
+        birth, newest, failed, warning = await self.result(call)
+        refusal = None if failed is None else cast(errors.RefusedError, failure(failed))
+        return _key(self.cluster, birth, newest)._with_verdict(refusal, warning)
 
     async def result(self, call: Call[T], reader: object = None, writer: object = None) -> T:
         """Serves a call until it ends. Any exception meanwhile cancels it."""
@@ -153,6 +154,8 @@ def failure(failed: _Failure) -> errors.QuorateError:
         error.error_code = diagnostic["code"]
         if isinstance(error, errors.RefusedError):
             error.key = diagnostic["fields"].get("key")
+            if not error.nodes and diagnostic["remedy"]:
+                error._remedy = tuple(diagnostic["remedy"]["argv"])
     error.args = (message,)
     return error
 

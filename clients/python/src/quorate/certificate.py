@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import hashlib
+import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -17,6 +19,7 @@ from .errors import (
     CodecError,
     InvalidError,
     OrderError,
+    RefusedError,
     SignatureError,
     UnknownRosterError,
     WrongPurposeError,
@@ -210,7 +213,15 @@ class KeyRecord:
 
 
 class Key:
-    """A verified version of a key, with the newest epoch that the client knows."""
+    """A verified version of a key, with the newest epoch that the client knows.
+
+    It refuses to encrypt if the look-up saw that it awaits deletion or is destroyed. A key that you keep does
+    not learn of a later deletion: it goes on encrypting, and nobody can decrypt the result afterwards.
+    """
+
+    #: What the state that the look-up saw means for encryption.
+    _refusal: RefusedError | None = None
+    _warning: str | None = None
 
     def __init__(self, cluster: Cluster, birth: KeyRecord, newest: KeyRecord | None):
         order = birth.verify(cluster)
@@ -365,6 +376,7 @@ class Key:
                 f"key {self.name} is to {self.purpose} ({self.suite}), and OAEP needs one from "
                 "`quorate key create NAME --suite rsa-oaep-2048`"
             )
+        self._must_be_kept()
         return oaep._encrypt(self.rsa_public_key, plaintext)
 
     def jwk(self) -> dict[str, str]:
@@ -414,6 +426,22 @@ class Key:
         # Nodes never decrypt with the carrier of an RSA key, and its dealer has known its secret.
         if self.is_rsa_oaep:
             raise InvalidError(f"key {self.name} is an RSA-OAEP key: use `encrypt_oaep` and `decrypt_oaep`")
+        self._must_be_kept()
+
+    def _must_be_kept(self) -> None:
+        if self._refusal is not None:
+            raise copy.copy(self._refusal)  # each call gets its own traceback
+        if self._warning is not None:
+            logging.getLogger("quorate").warning("%s", self._warning)
+            self._warning = None
+
+    def _with_verdict(self, refusal: RefusedError | None, warning: str | None) -> Key:
+        """Returns the key as one look-up saw it. The original is cached, and outlasts a cancellation."""
+        if refusal is None and warning is None:
+            return self
+        seen = copy.copy(self)
+        seen._refusal, seen._warning = refusal, warning
+        return seen
 
     def __repr__(self) -> str:
         return f"Key({self.name} version {self.version}, epoch {self.epoch})"

@@ -199,17 +199,22 @@ class WrongPurposeError(QuorateError):
 
 
 class RefusedError(QuorateError):
-    """So many nodes refused, under their signatures, that a quorum is out of reach."""
+    """So many nodes refused, under their signatures, that a quorum is out of reach.
+
+    Without `nodes`, the client has refused to encrypt under a key that awaits deletion or is destroyed.
+    """
 
     exit_code = 3
     weight = 3
     #: What is wrong with the approval, such as "pending" or "rejected". Only the native engine sets it.
     approval: str | None = None
-    #: The name of the key, if nodes have refused a request for one.
+    #: The name of the key, if the refusal concerns one.
     key: str | None = None
+    #: Replaces the usual remedy of the code.
+    _remedy: tuple[str, ...] | None = None
 
     def __init__(self, reason: str, nodes: Sequence[str], code: int, *, unmet: Unmet | None = None):
-        super().__init__(f"refused: {reason} ({', '.join(nodes)})")
+        super().__init__(f"refused: {reason} ({', '.join(nodes)})" if nodes else f"refused: {reason}")
         self.nodes, self.code = tuple(nodes), code
         #: The unmet condition, freeze or missing approval that caused the refusal, with the time to retry.
         self.unmet = unmet
@@ -223,7 +228,7 @@ class RefusedError(QuorateError):
     @property
     def remedy(self) -> tuple[str, ...] | None:
         """The command that helps, with the key's name."""
-        words = super().remedy
+        words = self._remedy or super().remedy
         return words and tuple(self.key if self.key and word == "KEY" else word for word in words)
 
 

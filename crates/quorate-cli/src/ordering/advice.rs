@@ -153,6 +153,9 @@ fn message(error: &AdminError) -> String {
             format!("{error}: finish it first with `quorate key rotate {name}`")
         }
         AdminError::NothingDue(_) => format!("{error}: use --days, or --from"),
+        AdminError::PendingDeletion(name, at) if *at <= crate::time::now() => {
+            format!("{error}; see what is left of it: quorate key show {name}")
+        }
         AdminError::PendingDeletion(name, at) => format!(
             "{name} waits for its deletion; `quorate key cancel-deletion {name}` first, before {at}"
         ),

@@ -181,7 +181,7 @@ impl Admin<'_> {
             if grant.groups.is_empty() { Ok(Vec::new()) } else { self.operator.groups().await }
         };
         let (key, known, groups) = tokio::join!(
-            Box::pin(self.operator.client().key(name)),
+            Box::pin(self.operator.client().key_record(name)),
             Box::pin(self.operator.known_clients()),
             Box::pin(groups)
         );
@@ -249,7 +249,7 @@ impl Admin<'_> {
         // The reading of these grants has pinned the version that they come from.
         let newest = match client.pinned_key(access.name.as_str())? {
             Some(newest) => newest,
-            None => client.key(access.name.as_str()).await?,
+            None => client.key_record(access.name.as_str()).await?,
         };
         for key in client.versions(&newest).await? {
             for grant in &key.ordered().grants {

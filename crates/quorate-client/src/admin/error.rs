@@ -1,9 +1,13 @@
 //! The errors of administration.
 
 use super::KeyMoves;
-use crate::error::{
-    Error,
-    codes::{self, Diagnostic},
+use crate::{
+    error::{
+        Error,
+        codes::{self, Diagnostic},
+        deletion::Deletion,
+    },
+    timing::now,
 };
 use quorate_crypto::MAX_COMMITTEE;
 use quorate_types::{
@@ -99,7 +103,7 @@ pub enum AdminError {
     #[error("no version would be due before it ends ({0})")]
     NothingDue(Millis),
     /// The key's state cannot change before its deletion, due at this time, is cancelled.
-    #[error("{0} waits for its deletion at {1}: cancel that first")]
+    #[error("{}", awaits_deletion(.0, *.1))]
     PendingDeletion(KeyName, Millis),
     /// The key version lacks the right to be exported.
     #[error("key {0} was not made exportable, and never can be exported")]
@@ -230,7 +234,9 @@ impl AdminError {
             Self::NoKey(key) => (&codes::UNKNOWN_KEY, Some(key)),
             Self::KeyExists(key) => (&codes::KEY_EXISTS, Some(key)),
             Self::KeyDestroyed(key) => (&codes::DESTROYED, Some(key)),
-            Self::PendingDeletion(key, _) => (&codes::PENDING_DELETION, Some(key)),
+            Self::PendingDeletion(key, at) => {
+                return Deletion::from_time(key.clone(), *at, now()).diagnostic();
+            }
             Self::UnknownClient(..) => (&codes::UNKNOWN_CLIENT, None),
             Self::UnknownNode(..) | Self::UnknownGroup(_) | Self::UnknownOrder(_) => {
                 (&codes::NOT_FOUND, None)
@@ -245,5 +251,12 @@ impl AdminError {
             _ => (&codes::INVALID_INPUT, None),
         };
         Diagnostic::new(code).with_some("key", key)
+    }
+}
+
+fn awaits_deletion(name: &KeyName, at: Millis) -> String {
+    match Deletion::from_time(name.clone(), at, now()).is_due() {
+        false => format!("{name} waits for its deletion at {at}: cancel that first"),
+        true => format!("{name} was due for destruction at {at}, and may be gone"),
     }
 }

@@ -66,8 +66,8 @@ impl Admin<'_> {
     pub async fn export_key(&self, name: &KeyName, new: &NewExport) -> Result<Order, AdminError> {
         let client = self.operator.client();
         let key = match new.version {
-            Some(version) => client.key_version(name.as_str(), version).await?,
-            None => client.key(name.as_str()).await?,
+            Some(version) => client.version_record(name.as_str(), version).await?,
+            None => client.key_record(name.as_str()).await?,
         };
         // Nodes enforce this too. Checking here spares operators signing a useless order.
         if !key.ordered().rights.exportable {
@@ -113,7 +113,7 @@ impl Admin<'_> {
         recipient: &[u8; 32],
     ) -> Result<Option<VerifiedOrder>, AdminError> {
         let client = self.operator.client();
-        let mut orders = client.exports(&client.key(name).await?).await?.into_iter();
+        let mut orders = client.exports(&client.key_record(name).await?).await?.into_iter();
         Ok(orders.rfind(|order| order.export().and_then(ExportKey::recipient) == Some(recipient)))
     }
 
@@ -156,7 +156,7 @@ impl Admin<'_> {
         order: Hash,
     ) -> Result<KeyVersion, AdminError> {
         let client = self.operator.client();
-        let newest = client.key(name.as_str()).await?;
+        let newest = client.key_record(name.as_str()).await?;
         for key in client.versions(&newest).await? {
             if client.exports(&key).await?.iter().any(|export| export.hash() == order) {
                 return Ok(key.version());

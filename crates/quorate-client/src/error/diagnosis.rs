@@ -76,6 +76,9 @@ impl Error {
 }
 
 fn refused(reason: RefusalReason, details: refusal::Details, general: &'static Code) -> Diagnostic {
+    if let Some(deletion) = details.deletion {
+        return deletion.diagnostic();
+    }
     let code = match (&details.unmet, reason) {
         // The reason alone decides whether a retry can help.
         _ if general.is_retryable => general,

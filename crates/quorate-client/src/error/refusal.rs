@@ -8,7 +8,7 @@
 //! The list only carries details across the released signatures, which return `Error`. Whoever keeps
 //! a failure for longer keeps its diagnostic.
 
-use crate::error::NodeRef;
+use crate::error::{NodeRef, deletion::Deletion};
 use quorate_host::sync;
 use quorate_types::{KeyName, KeyVersion, NodeIndex, RefusalReason, Why};
 use std::{
@@ -38,6 +38,8 @@ pub(crate) struct Details {
     pub(crate) clock_ahead: Option<i64>,
     /// The key version that the request names.
     pub(crate) key: Option<(KeyName, KeyVersion)>,
+    /// The deletion for which the client itself has refused.
+    pub(crate) deletion: Option<Deletion>,
 }
 
 /// Returns the median; the upper one for an even number of values.
@@ -76,9 +78,10 @@ pub(crate) fn details(nodes: &[NodeRef]) -> Details {
 
 /// Describes a refusal. An unmet condition or a wrong clock is more specific than the reason.
 pub(crate) fn rule(reason: RefusalReason, nodes: &[NodeRef]) -> String {
-    let Details { unmet, clock_ahead, .. } = details(nodes);
+    let Details { unmet, clock_ahead, deletion, .. } = details(nodes);
     unmet
         .map(|why| why.to_string())
+        .or_else(|| deletion.map(|deletion| deletion.to_string()))
         .or_else(|| clock_ahead.and_then(wrong_clock))
         .unwrap_or_else(|| reason.to_string())
 }

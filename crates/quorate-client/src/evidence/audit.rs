@@ -241,7 +241,7 @@ impl Client {
 
     /// Resolves an alias to the name that logs contain.
     async fn logged_name(&self, name: &KeyName) -> Result<KeyName, Error> {
-        match self.key(name.as_str()).await {
+        match self.key_record(name.as_str()).await {
             Ok(key) => Ok(key.name().clone()),
             Err(error) if error.is_outage() || matches!(error, Error::Verification { .. }) => {
                 Err(error)

@@ -44,7 +44,7 @@ impl Client {
         let challenge = challenge(&self.identity(), &nonce);
         // The nodes' digest covers the newest roster, so an older one would match no view.
         self.refresh_roster().await?;
-        let newest = self.key(name).await?;
+        let newest = self.key_record(name).await?;
         let name = newest.name();
         let mut versions = Vec::new();
         let mut orders = Vec::new();

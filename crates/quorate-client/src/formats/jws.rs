@@ -54,7 +54,7 @@ impl Client {
             .ok_or_else(|| Error::Invalid("the claims of a token must be a JSON object".into()))?;
         let mut header = header.clone();
         header.entry("typ").or_insert_with(|| "JWT".into());
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         self.prefer_signer(&mut key).await?;
         let newer = match self.sign_jws(&key, &header, &payload, context).await {
             Ok(token) => return Ok(token),

@@ -48,7 +48,7 @@ impl Client {
         global_message(&[0; 64], trusted_comment)?;
         let hash = message(file)?;
         let context = EncryptionContext::default();
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         refuse_rsa(&key)?;
         let file = self.sign_newest(&mut key, &[hash], &context).await?.0[0];
         // Both signatures must use one version, even if the key rotates between them.

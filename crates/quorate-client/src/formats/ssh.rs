@@ -56,7 +56,7 @@ impl Client {
         let message = message(namespace, file)?;
         let context = EncryptionContext::default();
         // Signing may follow a rotation, so the public key is read afterwards.
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         if key.scheme().is_rsa() {
             let messages = [RsaAlgorithm::Sha512.message(&message)];
             let (signatures, _) = self.sign_rsa_newest(&mut key, &messages, &context).await?;

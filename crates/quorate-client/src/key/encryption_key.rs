@@ -1,5 +1,6 @@
 //! The public part of a key, for senders that have neither a home nor a way to the cluster.
 
+use super::state::{SeenState, must_be_kept};
 use crate::{Error, Key, ciphertext::payload};
 use quorate_crypto::{
     EncodedPoint,
@@ -12,11 +13,15 @@ use quorate_types::{
     CiphertextHead, CiphertextHeader, CodecError, EncryptionContext, EpochPublic, Fingerprint,
     Format, KeyName, KeyVersion, Part, Purpose, Reader, Writer,
 };
+use std::sync::Arc;
 
 /// The values that encryption to one version of a key needs. A move of shares changes none of them.
 ///
 /// # Security
 /// Unlike a [`Key`] it carries no certificate. Senders must get it from a source that they trust.
+///
+/// # Data loss
+/// Its encoding has no [state](Key::state), so a sender goes on encrypting after the key's deletion.
 #[derive(Clone, Debug)]
 pub struct EncryptionKey {
     cluster: Fingerprint,
@@ -24,6 +29,7 @@ pub struct EncryptionKey {
     version: KeyVersion,
     point: EncodedPoint,
     hybrid: Option<Sharing>,
+    seen: Option<Arc<SeenState>>,
 }
 
 impl Key {
@@ -54,7 +60,7 @@ impl Key {
         let (public, name) = (self.public(), self.name().clone());
         let key =
             EncryptionKey::new(public.fingerprint, name, public.version, public.public_key())?;
-        Ok(EncryptionKey { hybrid: self.hybrid().cloned(), ..key })
+        Ok(EncryptionKey { hybrid: self.hybrid().cloned(), seen: self.1.clone(), ..key })
     }
 }
 
@@ -83,7 +89,7 @@ impl EncryptionKey {
         version: KeyVersion,
         public_key: &[u8; 32],
     ) -> Result<Self, Error> {
-        Ok(Self { cluster, name, version, point: decode(public_key)?, hybrid: None })
+        Ok(Self { cluster, name, version, point: decode(public_key)?, hybrid: None, seen: None })
     }
 
     /// Takes all values from the public part of an epoch, which the caller has verified.
@@ -136,9 +142,11 @@ impl EncryptionKey {
     /// Encrypts a message in the format of [`Key::encrypt`].
     ///
     /// # Errors
-    /// [`Error::Invalid`] for more than 256 TiB.
+    /// [`Error::Invalid`] for more than 256 TiB; [`Error::Refused`] if the [`Key`] that it came from
+    /// refuses.
     pub fn encrypt(&self, plaintext: &[u8], context: &EncryptionContext) -> Result<Vec<u8>, Error> {
-        let Self { cluster, name, version, point, hybrid } = self;
+        let Self { cluster, name, version, point, hybrid, seen } = self;
+        must_be_kept(seen.as_deref(), *version)?;
         let binding =
             Binding::new(cluster.as_bytes(), name.as_str().as_bytes(), version.get(), point);
         let (head, sealer) =
@@ -172,7 +180,7 @@ impl Part for EncryptionKey {
             let sharing = layout.and_then(|layout| Sharing::from_bytes(layout, true, bytes));
             hybrid = Some(sharing.ok_or_else(|| CodecError::invalid(SEATS, "they are damaged"))?);
         }
-        Ok(Self { cluster, name, version, point, hybrid })
+        Ok(Self { cluster, name, version, point, hybrid, seen: None })
     }
 }
 

@@ -39,13 +39,16 @@ impl Client {
     /// `context` is part of the input; nodes see it too and may decide by it, but cannot check
     /// that it is the one in the input.
     ///
+    /// After a rotation, this call gives another secret. For one that must last, name the version:
+    ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
-    /// use quorate_client::EncryptionContext;
+    /// use quorate_client::{EncryptionContext, KeyVersion};
     ///
     /// let context = EncryptionContext::from_pairs([("app", "crm")])?;
-    /// let pseudonym = client.derive("ids", b"alice@example.org", &context).await?;
-    /// assert_eq!(pseudonym.expose().len(), 64);
+    /// let key = client.key_version("ids", KeyVersion::FIRST).await?;
+    /// let (pseudonyms, _) = client.derive_with_report(&key, &[b"alice@example.org"], &context).await?;
+    /// assert_eq!(pseudonyms[0].expose().len(), 64);
     /// # Ok(())
     /// # }
     /// ```
@@ -59,7 +62,7 @@ impl Client {
         input: &[u8],
         context: &EncryptionContext,
     ) -> Result<Derived, Error> {
-        let key = self.key(key).await?;
+        let key = self.key_record(key).await?;
         let (mut derived, _) = self.derive_with_report(&key, &[input], context).await?;
         derived.pop().ok_or_else(|| Error::internal("the input has no result"))
     }
@@ -75,7 +78,7 @@ impl Client {
         inputs: &[impl AsRef<[u8]>],
         context: &EncryptionContext,
     ) -> Result<Vec<Derived>, Error> {
-        let key = self.key(key).await?;
+        let key = self.key_record(key).await?;
         self.derive_with_report(&key, inputs, context).await.map(|(derived, _)| derived)
     }
 

@@ -69,7 +69,7 @@ impl Client {
         key: &str,
         inputs: &[Input<'_>],
     ) -> Result<Vec<Signature>, Error> {
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         let context = EncryptionContext::default();
         self.sign_ecdsa_newest(&mut key, inputs, &context).await.map(|(signatures, _)| signatures)
     }

@@ -37,7 +37,9 @@ impl Client {
     /// that wraps needs a quorum and a grant; its ciphertexts are 192 bytes shorter.
     ///
     /// # Errors
-    /// [`Error::WrongPurpose`] for a key that does neither, otherwise as for [`Client::decrypt`].
+    /// [`Error::WrongPurpose`] for a key that does neither; [`Error::Refused`] for one that awaits
+    /// deletion or is destroyed, as far as [`Key::state`] or the nodes show; otherwise as for
+    /// [`Client::decrypt`].
     pub async fn encrypt(
         &self,
         key: &Key,
@@ -129,7 +131,7 @@ impl Client {
         to: &Key,
         to_context: &EncryptionContext,
     ) -> Result<Vec<u8>, Error> {
-        must_seal(to)?;
+        to.must_seal()?;
         let plaintext: Plaintext = self.decrypt(ciphertext, context).await?;
         self.encrypt(to, &plaintext, to_context).await
     }
@@ -151,7 +153,7 @@ impl Client {
         R: Read + Send + 'static,
         W: Write + Send + 'static,
     {
-        must_seal(to)?;
+        to.must_seal()?;
         let (inlet, outlet) = pipe::pipe();
         let opening = async {
             let opened = self.decrypt_stream(reader, inlet, context).await?;
@@ -232,9 +234,20 @@ fn key_inputs(header: &[u8], plaintexts: &[&[u8]], rng: &mut impl CryptoRng) -> 
     nonces.map(|nonce| KeyInput { header: header.to_vec(), nonce }).collect()
 }
 
-/// Refuses a key that cannot encrypt, so that no ciphertext is decrypted in vain.
-pub(crate) fn must_seal(key: &Key) -> Result<(), Error> {
-    if key.public().purpose == Purpose::Wrap { Ok(()) } else { key.must_take_heads() }
+impl Key {
+    /// Refuses a key that cannot encrypt, so that no ciphertext is decrypted in vain. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// As [`Key::encrypt`], unless the key wraps: then the nodes decide.
+    #[doc(hidden)]
+    pub fn must_seal(&self) -> Result<(), Error> {
+        if self.public().purpose == Purpose::Wrap {
+            return Ok(());
+        }
+        self.must_take_heads()?;
+        self.must_be_kept()
+    }
 }
 
 #[cfg(test)]

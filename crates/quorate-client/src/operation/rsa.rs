@@ -30,12 +30,18 @@ impl Client {
     /// Signs a digest under the newest version of an RSA key. The signature is verified, and as long
     /// as the modulus.
     ///
+    /// Only the version that has signed verifies it. [`Client::sign_rsa_newest`] shows which one that is:
+    ///
     /// ```no_run
     /// use quorate_client::rsa::{Hash, Message, Padding};
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
     /// let message = Message::of(Padding::Pkcs1, Hash::Sha256, b"v1.2.3 is good");
-    /// let signature = client.sign_rsa("installer", &message).await?;
-    /// client.key("installer").await?.verify_rsa(&message, &signature)?;
+    /// let (mut key, context) = (client.key("installer").await?, Default::default());
+    /// let (signatures, _) = client.sign_rsa_newest(&mut key, &[message.clone()], &context).await?;
+    /// let version = key.version();
+    ///
+    /// let key = client.verification_key("installer", Some(version)).await?;
+    /// key.verify_rsa(&message, &signatures[0])?;
     /// # Ok(())
     /// # }
     /// ```
@@ -44,7 +50,7 @@ impl Client {
     /// [`Error::Invalid`] for another kind of key, or a salt that does not fit the key, otherwise as
     /// for [`Client::sign`].
     pub async fn sign_rsa(&self, key: &str, message: &Message) -> Result<Vec<u8>, Error> {
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         let context = EncryptionContext::default();
         let messages = std::slice::from_ref(message);
         let (mut signatures, _) = self.sign_rsa_newest(&mut key, messages, &context).await?;

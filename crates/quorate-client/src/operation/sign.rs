@@ -55,10 +55,17 @@ impl Client {
     /// Signs a message of at most [`MAX_SIGN_MESSAGE`] bytes under the newest version of a key.
     /// The client verifies the signature under the pinned public key before it returns it.
     ///
+    /// Only the version that has signed verifies the signature. [`Client::sign_newest`] shows which one
+    /// that is, so that you can store it:
+    ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
-    /// let signature = client.sign("release", b"v1.2.3 is good").await?;
-    /// client.key("release").await?.verify_signature(b"v1.2.3 is good", &signature)?;
+    /// let (mut key, context) = (client.key("release").await?, Default::default());
+    /// let (signatures, _) = client.sign_newest(&mut key, &[b"v1.2.3 is good"], &context).await?;
+    /// let version = key.version();
+    ///
+    /// let key = client.verification_key("release", Some(version)).await?;
+    /// key.verify_signature(b"v1.2.3 is good", &signatures[0])?;
     /// # Ok(())
     /// # }
     /// ```
@@ -67,7 +74,7 @@ impl Client {
     /// [`Error::WrongPurpose`] for a key that does not sign, [`Error::Invalid`] for a message that
     /// is too long or a key for ECDSA or RSA, otherwise as for [`Client::decrypt`].
     pub async fn sign(&self, key: &str, message: &[u8]) -> Result<Signature, Error> {
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         let context = EncryptionContext::default();
         let (mut signatures, _) = self.sign_newest(&mut key, &[message], &context).await?;
         signatures.pop().ok_or_else(|| Error::internal("the message has no signature"))
@@ -82,7 +89,7 @@ impl Client {
         key: &str,
         messages: &[impl AsRef<[u8]>],
     ) -> Result<Vec<Signature>, Error> {
-        let mut key = self.key(key).await?;
+        let mut key = self.key_record(key).await?;
         let context = EncryptionContext::default();
         self.sign_newest(&mut key, messages, &context).await.map(|(signatures, _)| signatures)
     }

@@ -101,6 +101,9 @@ impl Client {
     /// own one-time key, from nodes that have all proved their partials. A hybrid key needs more
     /// nodes than its threshold, 4 at 3 of 5, which must agree.
     ///
+    /// The result names neither key nor version, and only the same version unwraps it. Store the version
+    /// with it, or it does not open after a rotation.
+    ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
     /// use quorate_client::{EncryptionContext, ToUnwrap, ToWrap};
@@ -109,7 +112,9 @@ impl Client {
     /// let item = ToWrap { plaintext: b"the key of a disk volume", other_data: b"vol-7" };
     /// let (wrapped, _) = client.wrap(&key, &[item], &context).await?;
     /// assert_eq!(wrapped[0].ciphertext.len(), item.plaintext.len());
+    /// let version = key.version();
     ///
+    /// let key = client.key_version("volumes", version).await?;
     /// let back = ToUnwrap { wrapped: &wrapped[0], other_data: b"vol-7" };
     /// let (opened, _) = client.unwrap(&key, &[back], &context).await?;
     /// assert_eq!(opened[0].as_deref().unwrap(), item.plaintext);

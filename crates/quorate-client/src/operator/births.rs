@@ -25,7 +25,7 @@ impl Operator {
         let mut calls = Vec::new();
         for (name, version) in without_birth(live).into_iter().filter(is_wanted) {
             calls.push(Box::pin(async move {
-                let key = self.client().key_version(name.as_str(), version).await;
+                let key = self.client().version_record(name.as_str(), version).await;
                 ((name, version), key.map(|key| key.verified().order().clone()))
             }));
         }

@@ -64,7 +64,7 @@ impl Operator {
     /// # Errors
     /// The same as for [`Client::key`](crate::Client::key).
     pub async fn key_record(&self, name: &str) -> Result<VerifiedKey, Error> {
-        Ok(self.client.key(name).await?.verified().clone())
+        Ok(self.client.key_record(name).await?.verified().clone())
     }
 
     /// Fetches a key's newest version with its current epoch from the nodes, and pins it.

@@ -51,7 +51,7 @@ impl Ordering<'_> {
     /// another purpose. Not a stable interface.
     #[doc(hidden)]
     pub async fn sender_warning(&self, name: &KeyName) -> Option<String> {
-        let key = Box::pin(self.operator.client().key(name.as_str())).await.ok();
+        let key = Box::pin(self.operator.client().key_record(name.as_str())).await.ok();
         key.is_none_or(|key| key.public().purpose == Purpose::Decrypt).then(|| {
             format!(
                 "a sender with an offline home or an age recipient of an old version of {name} goes \

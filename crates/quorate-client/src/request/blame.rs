@@ -182,6 +182,7 @@ impl Call<'_> {
             unmet: median(majority().filter_map(|r| self.unmet.get(&r.node).cloned())),
             clock_ahead: median(majority().filter(|_| for_time).filter_map(ahead)),
             key: Some((self.key.name().clone(), self.key.version())),
+            deletion: None,
         };
         refusal::note(&nodes, details);
         let item = majority().find_map(|r| r.item).map(usize::from);

@@ -151,6 +151,11 @@ pub(super) struct VerifiedStates {
 }
 
 impl VerifiedStates {
+    /// Counts the nodes that have signed the destruction of a version, alone or with its key.
+    pub(super) fn receipts_for(&self, version: KeyVersion) -> usize {
+        self.key_receipts.len() + self.receipts.iter().filter(|r| r.of(version).is_some()).count()
+    }
+
     pub(super) fn into_state(mut self, name: &KeyName) -> KeyState {
         let order = self.orders.remove(name);
         let state = order.as_ref().and_then(|o| o.key_state()).cloned();

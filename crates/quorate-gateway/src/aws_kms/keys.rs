@@ -39,7 +39,7 @@ pub(super) async fn metadata(
     let first = if key_id::is_versioned(&named.key) {
         named.key.clone()
     } else {
-        call.client.key_version(named.name(), KeyVersion::FIRST).await?
+        call.client.version_record(named.name(), KeyVersion::FIRST).await?
     };
     // Only the order for an import names a dealer: the owner of the key.
     let is_imported = first.verified().order().terms().is_some_and(|terms| terms.dealer.is_some());

@@ -208,10 +208,10 @@ async fn rotate_if_due(backend: &Backend, listed: &KeySummary) -> Result<(), Kms
         return Ok(());
     };
     // The version's pin answers, so a key that is not due costs no request.
-    if !listed.lifecycle.is_empty() || !hint.is_due(&client.key_version(name, version).await?) {
+    if !listed.lifecycle.is_empty() || !hint.is_due(&client.version_record(name, version).await?) {
         return Ok(());
     }
-    let (newest, state) = (client.key(name).await?, client.key_state(name).await?.state);
+    let (newest, state) = (client.key_record(name).await?, client.key_state(name).await?.state);
     if !Schedule::from_state(&state).is_some_and(|schedule| schedule.is_due(&newest))
         || state.deletion.is_some()
         || state.disabled.includes(newest.version())
@@ -229,7 +229,7 @@ async fn rotate_if_due(backend: &Backend, listed: &KeySummary) -> Result<(), Kms
     };
     revise(backend, name, Claim::Gives, &note).await?;
     // Another gateway may have been faster. If it is still at work, both get its version.
-    if client.key(name).await?.version() == newest.version() {
+    if client.key_record(name).await?.version() == newest.version() {
         let version = backend.rotate_key(name, None).await?.version().get();
         tracing::info!(key = name, version, "rotated a key by its schedule");
     }

@@ -119,7 +119,9 @@ impl Backend {
         let newest = self.key(name).await?;
         match KeyVersion::new(version).filter(|version| *version != newest.version()) {
             // The key's own name saves the lookup of an alias.
-            Some(version) => Ok(self.client.key_version(newest.name().as_str(), version).await?),
+            Some(version) => {
+                Ok(self.client.version_record(newest.name().as_str(), version).await?)
+            }
             None => Ok(newest),
         }
     }
@@ -278,7 +280,7 @@ impl Backend {
 
     async fn fetch_key(self, name: String) -> Result<Key, Failure> {
         // No lock is held during the lookup, so the entry may have changed when it returns.
-        let key = self.client.key(&name).await?;
+        let key = self.client.key_record(&name).await?;
         Ok(self.cache_key(name, key))
     }
 

@@ -9,10 +9,8 @@ use crate::{
 use quorate_client::{
     Client, EncryptionContext, Error, Key, KeyAccess, KeyFacts, Standing,
     admin::internal::{GRANT_EXPIRY_NOTICE, notice_horizon},
-    error_codes::{Diagnostic, PENDING_DELETION},
 };
-use quorate_recovery::is_hold_revision;
-use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess, SetKeyState};
+use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess};
 use std::collections::BTreeSet;
 
 /// Checks that ciphertexts under a key can be decrypted later, and returns the key. Every command
@@ -40,8 +38,13 @@ pub(super) async fn check_key(
     context: Option<&EncryptionContext>,
 ) -> Result<Key, Failure> {
     let name = key.name();
+    let warning = key.check_state().map_err(|deletion| {
+        Failure::with_code(code::REFUSED, deletion.to_string()).diagnosed(deletion.diagnostic())
+    })?;
+    if let Some(warning) = warning {
+        eprintln!("warning: {warning}");
+    }
     match state {
-        Ok(state) => refuse_pending_deletion(&key, &state)?,
         Err(error) if error.is_denied() => {
             eprintln!(
                 "warning: this client may encrypt with {name} and not decrypt, and cannot see whether \
@@ -52,7 +55,7 @@ pub(super) async fn check_key(
             return Ok(key);
         }
         // Encryption under a pinned key must also work offline.
-        Err(Error::Party { .. } | Error::NoQuorum { .. }) => {}
+        Ok(_) | Err(Error::Party { .. } | Error::NoQuorum { .. }) => {}
         Err(error) => eprintln!("warning: could not check whether {name} awaits deletion: {error}"),
     }
     warn_of_access(client, &key, access.as_ref()).await;
@@ -80,7 +83,7 @@ impl<'a> Downgrades<'a> {
         if !is_hybrid(self.to)
             && let Ok((name, version)) = self.client.ciphertext_key(ciphertext)
             && self.seen.insert((name.clone(), version))
-            && self.client.key_version(name.as_str(), version).await.is_ok_and(|k| is_hybrid(&k))
+            && self.client.version_record(name.as_str(), version).await.is_ok_and(|k| is_hybrid(&k))
         {
             eprintln!(
                 "warning: {name} version {version} is hybrid and {} version {} is not: a quantum \
@@ -90,31 +93,6 @@ impl<'a> Downgrades<'a> {
             );
         }
     }
-}
-
-/// Refuses a key that awaits deletion, since its ciphertexts would be lost with it.
-fn refuse_pending_deletion(key: &Key, state: &SetKeyState) -> Result<(), Failure> {
-    let name = key.name();
-    if let Some(at) = state.deletion {
-        let message = format!(
-            "{name} is destroyed {}: what you encrypt now is lost then; an operator can still take that back: \
-             quorate key cancel-deletion {name}",
-            render::time(at)
-        );
-        let cause = Diagnostic::new(&PENDING_DELETION).with("key", name);
-        return Err(Failure::with_code(code::REFUSED, message).diagnosed(cause));
-    }
-    // Disabling can be undone at any time, so it only deserves a warning.
-    if state.disabled.has(key.version()) {
-        // Enabling a held key by hand would skip the review of its access.
-        let remedy = if is_hold_revision(state.revision) {
-            "operators confirm the recovery: quorate recovery confirm DIR".to_owned()
-        } else {
-            format!("quorate key enable {name}")
-        };
-        eprintln!("warning: {name} is disabled: nobody decrypts with it until {remedy}");
-    }
-    Ok(())
 }
 
 /// Warns if this client cannot decrypt, or soon will not. That is no error: the ciphertext may be

@@ -110,7 +110,7 @@ pub(super) async fn check_terms(client: &Client, args: &GrantArgs) -> Result<(),
     if args.context.is_empty() && args.operations.is_empty() {
         return Ok(());
     }
-    let (name, key) = (&args.name, client.key(&args.name).await?);
+    let (name, key) = (&args.name, client.key_record(&args.name).await?);
     let (purpose, suite) = (key.public().purpose, key.public().scheme());
     let signs_digests = key.ecdsa_public_key().is_some() || key.public().rsa_public_key().is_some();
     let is_void = |operation: &&Operation| {

@@ -137,7 +137,7 @@ async fn unprotected(client: &Client, keys: &[ListedKey]) -> BTreeMap<String, Ve
     let look_up = async |key: &ListedKey| {
         let mut plain = Vec::new();
         if !key.older.is_empty() {
-            let versions = client.versions(&client.key(&key.name).await.ok()?).await.ok()?;
+            let versions = client.versions(&client.key_record(&key.name).await.ok()?).await.ok()?;
             let others = versions.iter().filter(|version| !version.scheme().is_hybrid());
             plain.extend(others.map(|version| version.version().get()));
             plain.retain(|version| key.older.iter().any(|older| older.version == *version));

@@ -14,14 +14,18 @@ use zeroize::Zeroizing;
 /// RSA decryption.
 impl Client {
     /// Decrypts an RSA-OAEP ciphertext under the newest version of a key. A ciphertext does not name
-    /// its version: for an older one, use [`Client::decrypt_oaep_with_report`].
+    /// its version, so after a rotation this call fails for earlier ones. Store the version with a
+    /// ciphertext that you keep, and use [`Client::decrypt_oaep_with_report`]:
     ///
     /// ```no_run
-    /// use quorate_client::rsa::Oaep;
+    /// use quorate_client::{EncryptionContext, rsa::Oaep};
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
-    /// let oaep = Oaep::default();
-    /// let ciphertext = client.key("inbox").await?.encrypt_oaep(&oaep, b"a data key")?;
-    /// assert_eq!(*client.decrypt_oaep("inbox", &oaep, &ciphertext).await?, b"a data key");
+    /// let (key, oaep) = (client.key("inbox").await?, Oaep::default());
+    /// let (version, ciphertext) = (key.version(), key.encrypt_oaep(&oaep, b"a data key")?);
+    ///
+    /// let (key, context) = (client.key_version("inbox", version).await?, EncryptionContext::default());
+    /// let (plaintext, _) = client.decrypt_oaep_with_report(&key, &oaep, &ciphertext, &context).await?;
+    /// assert_eq!(*plaintext, b"a data key");
     /// # Ok(())
     /// # }
     /// ```
@@ -35,7 +39,7 @@ impl Client {
         oaep: &Oaep,
         ciphertext: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, Error> {
-        let (key, context) = (self.key(key).await?, EncryptionContext::default());
+        let (key, context) = (self.key_record(key).await?, EncryptionContext::default());
         Ok(self.decrypt_oaep_with_report(&key, oaep, ciphertext, &context).await?.0)
     }
 
@@ -82,9 +86,12 @@ impl Key {
     /// Encrypts a short message with RSA-OAEP, without a node.
     ///
     /// # Errors
-    /// [`Error::Invalid`] for another kind of key, and above [`Oaep::max_message`].
+    /// [`Error::Invalid`] for another kind of key, and above [`Oaep::max_message`];
+    /// [`Error::Refused`] as for [`Key::encrypt`].
     pub fn encrypt_oaep(&self, oaep: &Oaep, plaintext: &[u8]) -> Result<Vec<u8>, Error> {
-        (oaep.encrypt(&self.oaep_public_key()?, plaintext, &mut rand::rng()))
+        let public = self.oaep_public_key()?;
+        self.must_be_kept()?;
+        (oaep.encrypt(&public, plaintext, &mut rand::rng()))
             .map_err(|error| Error::Invalid(error.to_string()))
     }
 }

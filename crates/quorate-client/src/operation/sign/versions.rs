@@ -1,6 +1,10 @@
 //! Which version of a key signs, and which versions verifiers should still accept.
 
-use crate::{client::Client, error::Error, key::Key};
+use crate::{
+    client::Client,
+    error::Error,
+    key::{Key, state::is_retired},
+};
 use quorate_types::{Demands, KeyVersion, RefusalReason, SetKeyState};
 
 /// What operators have ordered about one version of a key.
@@ -21,7 +25,7 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::key`].
     pub async fn signing_key(&self, name: &str) -> Result<Key, Error> {
-        let newest = self.key(name).await?;
+        let newest = self.key_record(name).await?;
         if newest.version() == KeyVersion::FIRST || newest.verifying_key().is_err() {
             return Ok(newest);
         }
@@ -36,12 +40,12 @@ impl Client {
     /// [`Error::WrongPurpose`] for a key that does not sign, otherwise as for [`Client::key_state`].
     pub async fn published_keys(&self, name: &str) -> Result<Vec<Key>, Error> {
         // The first look-up resolves an alias. A coordinator's cache could hide a new version.
-        let known = self.key(name).await?;
+        let known = self.key_record(name).await?;
         known.verifying_key()?;
         let newest = self.0.newest_key(known.name(), true).await?;
         let state = self.0.key_state(newest.name()).await?.state;
         let mut versions = self.versions(&newest).await?;
-        versions.retain(|key| !is_retired(&state, key));
+        versions.retain(|key| !is_retired(&state, key.version()));
         Ok(versions)
     }
 
@@ -54,7 +58,10 @@ impl Client {
         // The state belongs to the name, which may be another key's after a recovery.
         let is_fresh =
             is_fresh && (self.0.require_believed(key).await.is_ok() || self.is_void(key));
-        Ok(VersionStatus { is_retired: is_retired(&state, key) || self.is_void(key), is_fresh })
+        Ok(VersionStatus {
+            is_retired: is_retired(&state, key.version()) || self.is_void(key),
+            is_fresh,
+        })
     }
 
     /// Returns the last state of a key that the client saw, or else the initial one. It asks nobody.
@@ -77,7 +84,7 @@ impl Client {
         version: Option<KeyVersion>,
     ) -> Result<Key, Error> {
         let key = match version {
-            Some(version) => self.key_version(name, version).await?,
+            Some(version) => self.version_record(name, version).await?,
             None => self.signing_key(name).await?,
         };
         if self.version_status(&key).await?.is_retired {
@@ -134,8 +141,4 @@ impl Client {
         }
         Ok((self.pinned_key_state(key)?, false))
     }
-}
-
-fn is_retired(state: &SetKeyState, key: &Key) -> bool {
-    state.deletion.is_some() || state.disabled.includes(key.version())
 }

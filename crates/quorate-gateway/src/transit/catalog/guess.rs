@@ -31,7 +31,8 @@ impl Catalog {
     pub(super) async fn callers_key(&self, path: &str, name: &str) -> Result<Found, Failure> {
         let names = self.likely_names(path, name);
         let client = self.backend.client();
-        let mut early_key = Box::pin(maybe_done(async { client.key(names.first()?).await.ok() }));
+        let mut early_key =
+            Box::pin(maybe_done(async { client.key_record(names.first()?).await.ok() }));
         let search = async {
             let Site { mount, fetched } = self.site(path, name).await?;
             Ok((self.newest_generation(&mount, name, &fetched).await, mount))
