@@ -5,8 +5,10 @@ from quorate import Client
 with Client.open("c/client") as client:
     sealed = client.encrypt("demo", b"hello", {"app": "crm"})
     assert client.decrypt(sealed, {"app": "crm"}) == b"hello"
-    client.verify("release", b"v1.2.3 is good", client.sign("release", b"v1.2.3 is good"))
-    assert client.unwrap("vault", client.wrap("vault", b"hello")) == b"hello"
+
+    version = client.key("vault").version  # store it with the result, which does not name it
+    wrapped = client.wrap("vault", b"hello", version=version)
+    assert client.unwrap("vault", wrapped, version=version) == b"hello"
 """
 
 from ._async_client import AsyncClient

@@ -11,6 +11,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, cast
 
 from ._engine import start
+from ._missing import or_empty
 from ._session import Session, failure
 from .access import Access, Grant, Grantee
 from .asking import Report
@@ -63,7 +64,7 @@ class _Operations:
     ) -> tuple[list[bytes], Report]:
         label, given = encode_context(context), list(plaintexts)
         if any(one is None for one in given) and (await self.key(key)).purpose != "wrap":
-            given = list(map(_or_empty, given))
+            given = [or_empty(one, "the plaintext") for one in given]
         return await self._made(self._engine.encrypt_batch(check_key_name(key), given, label))
 
     async def encrypt_stream(self, key: str, reader: Any, writer: Any, context: Context = None) -> Report:
@@ -73,7 +74,9 @@ class _Operations:
     async def reencrypt(self, ciphertext: bytes, context: Context, key: str, to_context: Context) -> bytes:
         label, to_label = encode_context(context), encode_context(to_context)
         return await self._session.result(
-            self._engine.reencrypt(_or_empty(ciphertext), label, check_key_name(key), to_label)
+            self._engine.reencrypt(
+                or_empty(ciphertext, "the ciphertext"), label, check_key_name(key), to_label
+            )
         )
 
     async def reencrypt_stream(
@@ -103,12 +106,12 @@ class _Operations:
         version: int | None = None,
     ) -> tuple[Opened, Report]:
         label = encode_context(context)
-        pairs = [(_ciphertext(wrapped), _or_empty(other_data)) for wrapped, other_data in items]
+        pairs = [(_ciphertext(wrapped), or_empty(other, "other_data")) for wrapped, other in items]
         return await self._opened(self._engine.unwrap_batch(_named(key, version), pairs, label))
 
     async def decrypt(self, ciphertext: bytes, context: Context = None) -> bytes:
         return await self._session.result(
-            self._engine.decrypt(_or_empty(ciphertext), encode_context(context))
+            self._engine.decrypt(or_empty(ciphertext, "the ciphertext"), encode_context(context))
         )
 
     async def decrypt_stream(self, reader: Any, writer: Any, context: Context = None) -> Report:
@@ -275,11 +278,6 @@ def _named(name: str, version: int | None) -> _Named:
     if version is not None and version == int(version):
         version = int(version)  # tables and JSON yield 1.0
     return check_key_name(name), version
-
-
-def _or_empty(data: bytes | None) -> bytes:
-    """Takes `None`, such as a database's NULL, as the pure engine's `io.BytesIO` does."""
-    return b"" if data is None else data
 
 
 def _ciphertext(item: bytes | str | list[int]) -> bytes:

@@ -14,12 +14,14 @@ import os
 import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from datetime import timedelta
 from functools import partial
 from typing import BinaryIO, Self, TypeVar
 
-from . import _fallback, jws, sealing, stream
+from . import _deletion, _fallback, jws, sealing, stream
 from ._engine import Engine, choose, lacks, load_error, on_either_engine, start
+from ._missing import or_empty
 from ._operations import AsyncMandated, _Operations
 from ._session import APPROVAL_LIFE, AskedUse, Session
 from ._settings import find_journal, replaced_parts
@@ -388,16 +390,84 @@ class Client:
 
         Falls back to the newest pinned version if the cluster is unreachable or hides the key from this
         client, so that encryption works offline.
+
+        A key that awaits deletion or is destroyed is returned too, and refuses to encrypt. Offline, and for a
+        pinned `version`, the last state that the client saw decides.
         """
         check_key_name(name)
+        if version is not None and (known := self._keys.get((name, version)) or self._pinned(name, version)):
+            return self._with_last_state(known)
+        return self._key_with_state(name, version)
+
+    def _key_with_state(self, name: str, version: int | None) -> Key:
+        """Looks a key up. Nodes do not see encryption to a public key, so it also needs its state."""
+        link = self._links[0] if self._links else None
+        begun = self._begin_state(link, name)
+        key, is_offline = self._record(name, version)
+        if key.purpose != "decrypt":
+            return key
+        if is_offline:
+            return self._with_state(key, None)
+        if key.name != name:
+            return self._with_last_state(key)  # the resolution of the alias has just pinned it
+        return self._with_state(key, self._ask_state(name, link, begun))
+
+    def _begin_state(self, link: Link | None, name: str) -> Future[client_pb2.KeyStateResponse] | None:
+        """Asks for a key's state beside its look-up, unless the key is known to need none."""
+        known = self._keys.get((name, next(iter(self._home.pinned_versions(name)), 0)))
+        # A caller's own link may not be safe for threads.
+        if not isinstance(link, Coordinator) or (known is not None and known.purpose != "decrypt"):
+            return None
+        request = client_pb2.KeyStateRequest(name=name)
+        return link._begin("KeyState", request, client_pb2.KeyStateResponse, self._timeout)
+
+    def _ask_state(
+        self, name: str, asked: Link | None = None, begun: Future[client_pb2.KeyStateResponse] | None = None
+    ) -> Shown | None:
+        """Fetches a key's state, if that is possible. `begun` is a call for it to the link `asked`."""
+        self._ask_roster_once()
         try:
-            return self._fetch(name, None) if version is None else self._version(name, version)
+            return self._each(
+                lambda link: self._states.shown_by(
+                    link, name, self._timeout, begun if link is asked else None
+                )
+            )
+        except PartyError:
+            pass  # encryption works in an outage, and without a grant
+        except QuorateError as error:
+            _fallback.log.warning("could not check whether %s awaits deletion: %s", name, error)
+        return None
+
+    def _with_last_state(self, key: Key) -> Key:
+        """Gives a key its pinned state. Only for a deletion it asks, since that may have been cancelled."""
+        seen = self._with_state(key, None) if key.purpose == "decrypt" else key
+        return seen if seen._refusal is None else self._with_state(key, self._ask_state(key.name))
+
+    def _with_state(self, key: Key, shown: Shown | None) -> Key:
+        """Judges a key by the shown state, or else by the pin: no silence or lie undoes a seen deletion."""
+        if shown is not None:
+            order, receipts = shown.orders.get(key.name), len(shown.destroyers(key.name, key.version))
+            state = KeyState(key.name) if order is None else order.state
+        else:
+            try:
+                state, receipts = self._states.pinned_state(key.name), 0
+            except (HomeError, VerificationError) as error:
+                _fallback.log.warning("the pin of the state of %s is unusable: %s", key.name, error)
+                return key
+        now, nodes = int(self._clock() * 1000), len(self._cluster.roster.nodes)
+        refusal = _deletion.refusal(state, key.version, now=now, receipts=receipts, nodes=nodes)
+        return key._with_verdict(refusal, _deletion.warning(state, key.version))
+
+    def _record(self, name: str, version: int | None) -> tuple[Key, bool]:
+        """Looks a key up without its state. Also returns whether its pin stands in for the cluster."""
+        try:
+            return (self._fetch(name, None) if version is None else self._version(name, version)), False
         except (UnknownKeyError, PartyError) as error:
             if isinstance(error, UnknownKeyError | KeyUnreachableError) and self._newest_pin(name) is None:
                 meant = self._resolve(name)
                 if meant is None:
                     raise
-                return self._fetch(meant, None) if version is None else self._version(meant, version)
+                return (self._fetch(meant, None) if version is None else self._version(meant, version)), False
             if version is not None or isinstance(error, UnknownKeyError):
                 raise
             name = self._states.pinned_alias(name) or name
@@ -405,7 +475,7 @@ class Client:
             key = None if newest is None else self._pinned(name, newest)
             if key is None:
                 raise
-            return key
+            return key, True
 
     def _version(self, name: str, version: int) -> Key:
         """Returns a key version from memory, its pin, or the cluster. Does not resolve aliases."""
@@ -614,6 +684,9 @@ class Client:
 
         The same context is needed to decrypt. With a key that decrypts, encryption is local. A key that wraps
         needs a quorum and a grant, and its ciphertexts are 192 bytes shorter.
+
+        A key that awaits deletion or is destroyed raises `RefusedError`. Offline or without a grant, the last
+        state that the client saw decides, so data can be lost to a deletion that it has not seen.
         """
         return self.encrypt_batch(key, [plaintext], context)[0][0]
 
@@ -632,7 +705,7 @@ class Client:
         for (head, payload_key), plaintext in zip(begun, given, strict=True):
             out = io.BytesIO()
             out.write(head)
-            stream.seal(payload_key, io.BytesIO(plaintext), out)
+            stream.seal(payload_key, io.BytesIO(or_empty(plaintext, "the plaintext")), out)
             made.append(out.getvalue())
         return made, report
 
@@ -690,7 +763,9 @@ class Client:
     def reencrypt(self, ciphertext: bytes, context: Context, key: str, to_context: Context) -> bytes:
         """Decrypts a ciphertext, and encrypts it under another key or a newer version."""
         out = io.BytesIO()
-        self.reencrypt_stream(io.BytesIO(ciphertext), out, context, key, to_context)
+        self.reencrypt_stream(
+            io.BytesIO(or_empty(ciphertext, "the ciphertext")), out, context, key, to_context
+        )
         return out.getvalue()
 
     @on_either_engine
@@ -719,8 +794,9 @@ class Client:
     ) -> bytes:
         """Wraps up to 64 KiB under a version (default: the newest) of a key that wraps.
 
-        The result is 32 bytes longer than the plaintext, and names neither key nor version. `other_data` is
-        authenticated but not encrypted, and no node sees it.
+        The result is 32 bytes longer than the plaintext, and names neither key nor version. Only the same
+        version unwraps it, so pass `version` and store it, or the result does not open after a rotation.
+        `other_data` is authenticated but not encrypted, and no node sees it.
         """
         return self.wrap_batch(key, [(plaintext, other_data)], context, version=version)[0][0]
 
@@ -776,7 +852,8 @@ class Client:
         Unless the key is hybrid, the format has no key commitment, so every node must send a proof. An error
         about one item is returned in its place, and an error about all is raised.
         """
-        label, given = encode_context(context), list(items)
+        label = encode_context(context)
+        given = [(wrapped, or_empty(other, "other_data")) for wrapped, other in items]
         public = self.key(key, version)
         public.must_allow("wrap")
         split = [_or_error(partial(split_wrapped, wrapped)) for wrapped, _ in given]
@@ -816,7 +893,7 @@ class Client:
     def decrypt(self, ciphertext: bytes, context: Context = None) -> bytes:
         """Decrypts a ciphertext with the key that its header names."""
         out = io.BytesIO()
-        self.decrypt_stream(io.BytesIO(ciphertext), out, context)
+        self.decrypt_stream(io.BytesIO(or_empty(ciphertext, "the ciphertext")), out, context)
         return out.getvalue()
 
     @on_either_engine
@@ -922,7 +999,11 @@ class Client:
     # --- derivation ----------------------------------------------------------------------------
 
     def derive(self, key: str, data: bytes, context: Context = None, *, version: int | None = None) -> bytes:
-        """Derives a deterministic 64-byte secret from an input that no node sees."""
+        """Derives a 64-byte secret from an input that no node sees.
+
+        A version always gives the same secret. The default is the newest, so name a `version` for a secret
+        that must outlast a rotation.
+        """
         return self.derive_batch(key, [data], context, version=version)[0][0]
 
     @on_either_engine
@@ -1010,7 +1091,10 @@ class Client:
             self._work(public, partial(draw_ahead, pool=self._nonces, count=some))
 
     def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> None:
-        """Verifies a signature under a key version that is not retired. Raises `SignatureError`."""
+        """Verifies a signature under a key version that is not retired. Raises `SignatureError`.
+
+        The default is the version that signs now, so a signature from before a rotation needs its `version`.
+        """
         self.verification_key(key, version).verify_signature(message, signature)
 
     # --- ECDSA ---------------------------------------------------------------------------------
@@ -1123,9 +1207,11 @@ class Client:
     ) -> bytes:
         """Encrypts a short message under a version (default: the newest) of an RSA key that decrypts.
 
-        It asks no node. The ciphertext is as long as the modulus, and names neither key nor version.
+        It needs no quorum, and refuses the same keys as `encrypt`. The ciphertext is as long as the modulus,
+        and names neither key nor version. Pass `version` and store it, or it does not open after a rotation.
         """
-        return self.key(key, version).encrypt_oaep(plaintext, oaep=oaep)
+        public = self.key(key) if version is None else self._key_with_state(check_key_name(key), version)
+        return public.encrypt_oaep(plaintext, oaep=oaep)
 
     def decrypt_oaep(
         self,

@@ -8,6 +8,7 @@ docs/protocol/lifecycle.md.
 from __future__ import annotations
 
 from collections.abc import Callable
+from concurrent.futures import Future
 from dataclasses import dataclass
 
 from .asking import Link
@@ -17,7 +18,7 @@ from .hashing import verify
 from .home import Home
 from .key_state import KeyState
 from .mandates import HolderOrder, is_mandated
-from .orders import Front
+from .orders import MAX_VERSIONS, Front
 from .roster import Cluster
 from .v1 import client_pb2
 from .verdicts import Verdict, Verdicts
@@ -95,6 +96,28 @@ class DestroyedReceipt:
         )
 
 
+def _destroyed_versions(cluster: Cluster, data: bytes) -> set[tuple[int, str, int]]:
+    """Returns the entries of a node's receipt for single versions (`QDSV`), if it verifies."""
+
+    def read_entry(r: Reader) -> int:
+        version, _order, _at = r.key_version(), r.take(32, "order"), r.u64("time")
+        return version
+
+    r = Reader(data)
+    try:
+        r.kind("QDSV")
+        index, key, versions = r.index(), r.key_name(), r.many(MAX_VERSIONS, "versions", read_entry)
+        signature = r.take(64, "signature")
+        r.finish()
+    except CodecError:
+        return set()
+    signers = (node.identity for node in cluster.roster.nodes if node.index == index)
+    # The zero, which no index is, sets it apart from the receipt for a whole key.
+    body = bytes(2) + data[6:-64]
+    is_signed = any(verify(one, "sig/destroyed.", cluster.fingerprint, body, signature) for one in signers)
+    return {(index, key, version) for version in versions if is_signed}
+
+
 @dataclass(frozen=True)
 class Shown:
     """A coordinator's verified response about a name or alias."""
@@ -103,6 +126,13 @@ class Shown:
     orders: dict[str, StateOrder]
     #: Verified receipts, at most one for each node.
     destroyed: tuple[DestroyedReceipt, ...] = ()
+    #: The node, key and version of each entry in verified receipts for single versions.
+    destroyed_versions: frozenset[tuple[int, str, int]] = frozenset()
+
+    def destroyers(self, name: str, version: int) -> set[int]:
+        """Returns the nodes that have signed the destruction of a version, alone or with its key."""
+        alone = {node for node, *named in self.destroyed_versions if named == [name, version]}
+        return alone | {receipt.node for receipt in self.destroyed if receipt.key == name}
 
 
 class States:
@@ -172,14 +202,17 @@ class States:
         """Returns whether a pinned order is about a key that a recovery has lost. It still verifies."""
         return self._verdicts.predates_recovery(order.signed) and not self._was_saved(order.state.name, link)
 
-    def shown_by(self, link: Link, name: str, timeout: float) -> Shown:
+    def shown_by(
+        self, link: Link, name: str, timeout: float, begun: Future[client_pb2.KeyStateResponse] | None = None
+    ) -> Shown:
         """Fetches and verifies the newest order of each key with this name or alias, and the receipts.
 
-        An order that is older than the pinned one is refused.
+        An order that is older than the pinned one is refused. `begun` is the call, if it is under way.
         """
         request = client_pb2.KeyStateRequest(name=name)
         try:
-            answer = link.call("KeyState", request, client_pb2.KeyStateResponse, timeout)
+            kind = client_pb2.KeyStateResponse
+            answer = link.call("KeyState", request, kind, timeout) if begun is None else begun.result()
         except PartyError as error:
             if not error.unimplemented:
                 raise
@@ -206,7 +239,8 @@ class States:
                 link.party,
                 f"shows no state of key {name}, of which revision {seen.state.revision} was seen",
             )
-        return Shown(orders, self._receipts(answer))
+        receipts = (_destroyed_versions(self._cluster(), said.receipt) for said in answer.nodes[:MAX_NODES])
+        return Shown(orders, self._receipts(answer), frozenset().union(*receipts))
 
     def _confirm(self, link: Link, order: StateOrder) -> None:
         """Refuses a holder's order that is not pinned, unless `t` nodes sign that they hold it."""

@@ -9,6 +9,7 @@ from typing import Any, BinaryIO, Protocol
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from ._missing import or_empty
 from .errors import CiphertextError, InvalidError
 
 CHUNK = 65_536
@@ -29,7 +30,7 @@ def read_some(reader: Source, size: int) -> bytes:
     # From a file, `None` means "not yet". Taking it for the end would encrypt a truncated plaintext.
     if data is None and hasattr(reader, "fileno"):
         raise TypeError("the reader is non-blocking, and has no data yet")
-    return data or b""
+    return or_empty(data, "the reader's result") or b""
 
 
 def write_all(writer: BinaryIO, data: bytes) -> None:

@@ -435,6 +435,26 @@ class Coordinator:
         """Calls a method of `quorate.v1.Keys` or of `SERVICES`. Of a stream it returns the last message."""
         if method not in SLOW_METHODS:
             return self._call(method, request, answer, timeout)
+        return self._call_beside(method, request, answer, timeout)
+
+    def _begin(self, method: str, request: Message, answer: type[M], timeout: float) -> Future[M] | None:
+        """Begins a call in the background. Returns `None` if the process gets no thread."""
+        result: Future[M] = Future()
+
+        def call() -> None:
+            try:
+                result.set_result(self._call_beside(method, request, answer, timeout))
+            except BaseException as error:
+                result.set_exception(error)
+
+        try:
+            threading.Thread(target=call, daemon=True).start()
+        except RuntimeError:
+            return None
+        return result
+
+    def _call_beside(self, method: str, request: Message, answer: type[M], timeout: float) -> M:
+        """Calls on a spare connection, so that other calls need not wait."""
         with self._spares_lock:
             spares = self._spares
             spare = spares.pop() if spares else None

@@ -1,0 +1,155 @@
+"""Calls that would lose data in silence: encryption under a deleted key, and `None` in place of bytes."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import warnings
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from real import RealCluster, needs_programs
+
+from quorate import AsyncClient, Client, RefusedError
+
+pytestmark = [needs_programs, pytest.mark.parametrize("engine", ["native", "pure"], indirect=True)]
+
+MISSING: Any = None
+
+
+@pytest.fixture(scope="module")
+def deleted(cluster: RealCluster) -> None:
+    """Makes keys that await deletion, one that is destroyed, and one that has lost its first version."""
+    for key, *options in (
+        ("leaving",),
+        ("leaving-wrap", "--purpose=wrap"),
+        ("gone", "--hybrid"),
+        ("thinned", "--suite=rsa-oaep-2048"),
+    ):
+        cluster.operator("key", "create", key, *options, "--client=client", "--quick-deletion")
+    cluster.operator("key", "describe", "leaving", "--alias", "to-leaving")
+    cluster.operator("key", "rotate", "thinned")
+    for key, *options in (
+        ("gone", "--after=1s"),
+        ("thinned", "--after=1s", "--version=1"),
+        ("leaving", "--days=7"),
+        ("leaving-wrap", "--days=7"),
+    ):
+        cluster.operator("key", "schedule-deletion", key, *options, "--yes")
+
+    def are_destroyed() -> None:
+        if any(b"has destroyed" not in cluster.operator("key", "show", key) for key in ("gone", "thinned")):
+            raise RuntimeError("the nodes still have their shares")
+
+    cluster.until(are_destroyed)
+
+
+def refusal(call: Callable[[], object]) -> tuple[str, str | None]:
+    with pytest.raises(RefusedError) as caught:
+        call()
+    error = caught.value
+    assert error.exit_code == 3 and not error.retryable
+    assert error.error_code == "pending_deletion" or "cancel" not in str(error)
+    return error.error_code, error.remedy and " ".join(error.remedy)
+
+
+@pytest.mark.usefixtures("deleted")
+def test_no_call_encrypts_under_a_deleted_key(client: Client) -> None:
+    sealed, out = client.encrypt("demo", b"a record"), io.BytesIO()
+    calls: list[Callable[[str], object]] = [
+        lambda key: client.encrypt(key, b"a record"),
+        lambda key: client.encrypt_batch(key, [b"a", b"b"]),
+        lambda key: client.encrypt_stream(key, io.BytesIO(b"a record"), out),
+        lambda key: client.data_key(key),
+        lambda key: client.reencrypt(sealed, None, key, None),
+        lambda key: client.reencrypt_stream(io.BytesIO(sealed), out, None, key, None),
+    ]
+    if client.engine == "native":
+        calls.append(lambda key: asyncio.run(AsyncClient(client).encrypt(key, b"a record")))
+    for key, expected in {
+        "leaving": ("pending_deletion", "quorate key cancel-deletion leaving"),
+        "to-leaving": ("pending_deletion", "quorate key cancel-deletion leaving"),
+        "leaving-wrap": ("pending_deletion", "quorate key cancel-deletion leaving-wrap"),
+        "gone": ("destroyed", None),
+    }.items():
+        for call in calls:
+            assert refusal(lambda call=call, key=key: call(key)) == expected
+    assert not out.getvalue()
+    assert refusal(lambda: client.wrap("leaving-wrap", b"a record"))[0] == "pending_deletion"
+    assert client.key("gone").is_hybrid
+
+
+@pytest.mark.usefixtures("deleted")
+def test_destroyed_version_refuses_and_the_next_encrypts(home: Path) -> None:
+    with Client.open(home) as client:
+        for _ in ("without a pin", "with one"):
+            assert refusal(lambda: client.encrypt_oaep("thinned", b"x", version=1)) == ("destroyed", None)
+            assert refusal(lambda: client.key("thinned", 1).encrypt_oaep(b"x")) == ("destroyed", None)
+        assert len(client.encrypt_oaep("thinned", b"x")) == 256
+
+
+def test_encryption_follows_the_state_and_remembers_it_offline(
+    cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    key = f"changing-{engine}"
+    cluster.operator("key", "create", key, "--client=client")
+
+    def offline(work: Callable[[Client], object]) -> None:
+        cluster.stop("coordinator")
+        try:
+            with Client.open(home) as client:
+                work(client)
+        finally:
+            cluster.start("quorate-coordinator", "coordinator")
+            cluster.until(lambda: cluster.operator("key", "show", key))
+
+    with Client.open(home) as client:
+        client.encrypt(key, b"a record")
+        cluster.operator("key", "schedule-deletion", key, "--days=7", "--yes")
+        assert refusal(lambda: client.encrypt(key, b"a record"))[0] == "pending_deletion"
+    offline(lambda client: refusal(lambda: client.encrypt(key, b"a record")))
+
+    cluster.operator("key", "cancel-deletion", key)
+    cluster.operator("key", "disable", key)
+    with Client.open(home) as client:
+        sealed = client.encrypt(key, b"a record")
+        assert caplog.text.count(f"{key} is disabled") == 1 and f"quorate key enable {key}" in caplog.text
+        cluster.operator("key", "enable", key)
+        assert client.decrypt(sealed) == b"a record"
+
+
+def test_none_is_taken_for_empty_with_a_warning(client: Client) -> None:
+    class Reader:
+        def read(self, size: int = -1, /) -> bytes:
+            return MISSING
+
+    wrapped, out = client.wrap("vault", b"a record"), io.BytesIO()
+    calls: list[tuple[Callable[[], object], object]] = [
+        (lambda: client.decrypt(client.encrypt("demo", MISSING)), b""),
+        (lambda: client.decrypt(client.encrypt_batch("demo", [b"a", MISSING])[0][1]), b""),
+        (lambda: client.unwrap("vault", wrapped, other_data=MISSING), b"a record"),
+        (lambda: client.encrypt_stream("demo", Reader(), out) and client.decrypt(out.getvalue()), b""),
+    ]
+    for call, expected in calls:
+        with pytest.warns(RuntimeWarning, match="is None") as caught:
+            assert call() == expected
+        assert {warning.filename for warning in caught} == {__file__}
+    with warnings.catch_warnings(action="error"):
+        assert client.decrypt(client.encrypt("demo", b"", None), None) == b""
+
+
+def test_other_calls_refuse_none(client: Client) -> None:
+    calls: list[Callable[[], object]] = [
+        lambda: client.encrypt("vault", MISSING),
+        lambda: client.wrap("vault", MISSING),
+        lambda: client.wrap("vault", b"a record", other_data=MISSING),
+        lambda: client.derive("ids", MISSING),
+        lambda: client.sign("release", MISSING),
+        lambda: client.sign_jws("release", MISSING),
+        lambda: client.verify("release", MISSING, client.sign("release", b"")),
+    ]
+    for call in calls:
+        with pytest.raises(TypeError):
+            call()
