@@ -26,6 +26,7 @@ mod public_keys;
 pub(crate) mod reconciliation;
 pub(crate) mod roster;
 pub(crate) mod roster_history;
+pub(crate) mod rotation;
 mod times;
 pub(crate) mod unreachable;
 pub mod uses;

@@ -123,6 +123,58 @@ async fn rotation_warns_that_signing_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci"]
+async fn rotation_says_what_changes_for_callers() {
+    let running = Running::start().await;
+    let warnings = |home: &str, line: &str| -> Vec<String> {
+        let text = running.run(home, line, 0);
+        let effects = text.lines().filter_map(|l| l.strip_prefix("warning: after a rotation of "));
+        effects.map(str::to_owned).collect()
+    };
+    let warns = |home: &str, line: &str, keys: &str, effect: &str| {
+        let found = warnings(home, line);
+        let fits = |text: &str| text.starts_with(&format!("{keys}, ")) && text.contains(effect);
+        assert!(matches!(&found[..], [text] if fits(text)), "{line}: {found:?}");
+    };
+    let is_silent = |line: &str| warnings("operator-1", line).is_empty();
+
+    warns("operator-1", "key rotate payroll", "payroll", "age recipients");
+    for (key, kind, effect) in [
+        ("ids", "--purpose derive", "DIFFERENT SECRETS"),
+        ("disks", "--purpose wrap", "raw `unwrap`"),
+        ("root", "--purpose sign", "`verify --key-version N`"),
+        ("inbox", "--suite rsa-oaep-2048", "`decrypt --key-version N`"),
+    ] {
+        assert!(is_silent(&format!("key create {key} {kind}")));
+        warns("operator-1", &format!("key rotate {key}"), key, effect);
+    }
+    for line in [
+        "key rotate ids --order-out ids.order",
+        "order sign --yes ids.order",
+        "key schedule-rotation ids --every 90d",
+    ] {
+        warns("operator-1", line, "ids", "DIFFERENT SECRETS");
+    }
+    assert!(is_silent("key schedule-rotation ids --end"));
+
+    // A schedule matters even for a key that the same plan creates.
+    running.run("operator-1", "plan --export", 0);
+    let file = running.dir.path().join("cluster.toml");
+    let mut text = std::fs::read_to_string(&file).expect("the exported file");
+    for key in ["index", "tags"] {
+        text += "\n[keys.";
+        text += key;
+        text += "]\npurpose = \"derive\"\nclients = [\"client\"]\nrotate_every = \"90d\"\n";
+    }
+    std::fs::write(&file, text).expect("a writable file");
+    warns("operator-1", "apply --yes", "index, tags", "DIFFERENT SECRETS");
+
+    running.run("operator-1", "mandate give shop/ --client client --quota 1", 0);
+    running.run("client", "key create shop/ids --purpose derive", 0);
+    warns("client", "key rotate shop/ids", "shop/ids", "DIFFERENT SECRETS");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn homes_and_names_are_understood() {
     let running = Running::start().await;
     running.expect("client", "dev", 2, "unset QUORATE_HOME");

@@ -45,8 +45,11 @@ pub(crate) enum Key {
     Create(Create),
     /// Create a new version of a key, with fresh key material (order)
     ///
-    /// Clients then encrypt and sign with the new version. Older versions still decrypt, derive and
-    /// verify, and they are refreshed and reshared together with the key.
+    /// Callers who name no version then use the new one: derived secrets and the public key change.
+    /// Quorate's ciphertexts name their version, and still decrypt. For earlier secrets, signatures,
+    /// RSA ciphertexts and raw wraps, the caller must name the version.
+    ///
+    /// Older versions are refreshed and reshared together with the key.
     Rotate(KeyRotate),
     /// Have the coordinators rotate a key at intervals (order)
     ///

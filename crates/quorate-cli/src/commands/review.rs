@@ -13,7 +13,7 @@ use crate::{
         prompt::confirmed,
     },
     ordering::{advice::unsigned, write},
-    render::{self, Before, history::Explanation, roster::describe_roster},
+    render::{self, Before, history::Explanation, roster::describe_roster, rotation},
 };
 use quorate_client::{
     Operator,
@@ -125,11 +125,14 @@ pub(crate) fn rows(review: &Review) -> Vec<render::diff::Row> {
 
 pub(crate) fn cautions(review: &Review) -> Vec<String> {
     let consequences = review.consequences.iter().map(ToString::to_string);
+    let orders = Vec::from_iter(review.papers().each_order());
+    let versions = orders.iter().filter_map(|order| rotation::further_version(&order.action));
     review
         .warnings
         .iter()
         .cloned()
         .chain(consequences)
+        .chain(rotation::warnings(versions))
         .map(|text| format!("warning: {text}"))
         .collect()
 }

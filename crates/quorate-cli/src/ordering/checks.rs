@@ -8,15 +8,11 @@ use crate::{
 use quorate_types::{Action, Terms};
 use std::io::{IsTerminal, stderr, stdin};
 
-/// Warns if a new version ends signing with the older ones, and asks on a terminal.
-pub(crate) fn warn_of_ended_signing(action: &Action, yes: bool) -> Result<(), Failure> {
-    let create = match action {
-        Action::CreateKey(create) => create,
-        Action::ImportKey(import) => &import.create,
-        // Zero rotations encode the end of a schedule.
-        Action::RotateKey(rotate) if rotate.times > 0 => &rotate.create,
-        _ => return Ok(()),
-    };
+/// Says what a further version changes for callers. If it ends signing with the older ones, asks on
+/// a terminal.
+pub(crate) fn warn_of_rotation(action: &Action, yes: bool) -> Result<(), Failure> {
+    let Some(create) = render::rotation::further_version(action) else { return Ok(()) };
+    render::rotation::warnings([create]).iter().for_each(|text| eprintln!("warning: {text}"));
     if !render::ends_signing(create) {
         return Ok(());
     }

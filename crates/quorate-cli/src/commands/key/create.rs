@@ -7,7 +7,7 @@ use crate::{
     io::output::Render,
     ordering::{
         self, Fate, OrderOut,
-        checks::{warn_of_ended_signing, warn_of_few_liars},
+        checks::{warn_of_few_liars, warn_of_rotation},
         compose::{named_or_all, tolerance},
         drafter,
         inbox::{add_clients, give_between},
@@ -217,7 +217,7 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
     if let (Some(owned), Action::CreateKey(create)) = (&generated, &order.action) {
         order.action = ordering::admin(&operator).import_action(create.clone(), owned)?;
     }
-    warn_of_ended_signing(&order.action, args.yes)?;
+    warn_of_rotation(&order.action, args.yes)?;
     warn_of_few_liars(&order.action, args.yes)?;
     let demand = match authority {
         true => Some(refuse_presignatures(&operator, &key.name, &args.order).await?),

@@ -16,7 +16,7 @@ use crate::{
     },
     ordering::{
         self, OrderOut,
-        checks::{warn_of_ended_signing, warn_of_few_liars},
+        checks::{warn_of_few_liars, warn_of_rotation},
         inbox::propose_orders,
     },
     render::{self, ordered::Ordered},
@@ -112,7 +112,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
     if is_oaep {
         oaep::warn_of_import(args.create.yes)?;
     }
-    warn_of_ended_signing(&order.0.action, args.create.yes)?;
+    warn_of_rotation(&order.0.action, args.create.yes)?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
     super::backups::warn_if_paused(&operator).await;
     create::warn_of_default_grants(&args.create, &order.0.action);

@@ -13,6 +13,7 @@ use crate::{
     error::{Failure, code},
     io::output::{Render, Report},
     ordering::OrderOut,
+    render::rotation,
 };
 use quorate_client::{
     Client, MandateError, Mandated, Role,
@@ -146,7 +147,10 @@ async fn rotate(client: &Client, args: &KeyRotate) -> Result<Report, Failure> {
     if new.hybrid {
         check_hybrid(client, &args.name, client.key(&args.name).await?.public().purpose).await?;
     }
-    Ok(born(&client.mandated().rotate(&args.name).await?))
+    let key = client.mandated().rotate(&args.name).await?;
+    let warnings = rotation::warnings([key.verified().create()]);
+    warnings.iter().for_each(|text| eprintln!("warning: {text}"));
+    Ok(born(&key))
 }
 
 /// Refuses `--hybrid` unless the mandate makes such a key.

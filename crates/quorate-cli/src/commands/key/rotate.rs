@@ -13,7 +13,7 @@ use crate::{
     io::output::Render,
     ordering::{
         Fate, OrderOut,
-        checks::{warn_of_ended_signing, warn_of_few_liars},
+        checks::{warn_of_few_liars, warn_of_rotation},
         compose::tolerance,
         drafter, give,
     },
@@ -136,7 +136,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
     let access = outline.access.access.clone();
     let Rotation { order, previous, refresh: schedule, heads, .. } =
         Box::pin(admin.rotation(outline, &new, generated.as_ref())).await?;
-    warn_of_ended_signing(&order.action, args.new.yes)?;
+    warn_of_rotation(&order.action, args.new.yes)?;
     // Absences that a key keeps need no second consent.
     warn_of_few_liars(&order.action, args.new.yes || new.keep_absences)?;
     let mut fate = match generated {

@@ -11,7 +11,7 @@ use crate::{
     },
     ordering::{
         Fate, OrderOut,
-        checks::{warn_of_ended_signing, warn_of_few_liars},
+        checks::{warn_of_few_liars, warn_of_rotation},
         drafter, give,
     },
     render,
@@ -114,7 +114,7 @@ pub(crate) async fn run(
         // Without `--every` and `--again`, the command is `--end`.
         None => admin.end_rotation(&name).await?,
     };
-    warn_of_ended_signing(&order.action, args.new.yes)?;
+    warn_of_rotation(&order.action, args.new.yes)?;
     let keeps_absences = args.every.is_some() && args.new.allow_absent.stated.is_none();
     warn_of_few_liars(&order.action, args.new.yes || keeps_absences)?;
     let refresh = refresh_of_new_versions(&order);
