@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
+import struct
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -191,3 +192,23 @@ def test_a_link_leads_to_the_file_that_is_replaced(tmp_path: Path) -> None:
     replace(link, "new")
     assert link.is_symlink() and shared.read_text() == "new"
     assert stat.S_IMODE(shared.stat().st_mode) == 0o640
+
+
+def test_replaced_file_keeps_its_readers(tmp_path: Path) -> None:
+    def acl(reader: int) -> bytes:
+        # The owner, one named user, the group, the mask and all others.
+        entries = [(1, 6, -1), (2, 4, reader), (4, 0, -1), (16, 4, -1), (32, 0, -1)]
+        return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+    access = "system.posix_acl_access"
+    listed, plain = tmp_path / "listed", tmp_path / "plain"
+    for path in (listed, plain):
+        path.write_text("old")
+        path.chmod(0o640)
+    os.setxattr(listed, access, acl(4002))
+    os.setxattr(tmp_path, "system.posix_acl_default", acl(4003))
+    for path in (listed, plain):
+        replace(path, "new")
+        assert (path.read_text(), stat.S_IMODE(path.stat().st_mode)) == ("new", 0o640)
+    assert os.getxattr(listed, access) == acl(4002)
+    assert access not in os.listxattr(plain)

@@ -8,11 +8,16 @@ import logging
 import os
 import re
 import stat
+import sys
 import threading
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 #: The variable that names a writable state folder. Each cluster has a subfolder in it.
 STATE_VARIABLE = "QUORATE_STATE"
+
+_ACL = "system.posix_acl_access"
 
 log = logging.getLogger("quorate")
 _said = threading.Event()
@@ -26,15 +31,18 @@ def is_unfinished(path: Path) -> bool:
 def replace(path: Path, text: str) -> None:
     """Writes a temporary file, syncs it, and renames it. Of concurrent writers, one wins entirely.
 
-    Symbolic links and the file's mode are preserved. Raises `OSError`.
+    Symbolic links are preserved, and the file's readers as far as this user can set them.
+    Raises `OSError`.
     """
     path = path.resolve()
     # The name is random, because threads and containers can share a process id.
     beside = path.with_name(f"{path.name}.{os.urandom(8).hex()}.tmp")
     try:
-        with beside.open("x", encoding="utf-8") as file:
+        # A replacement is private until it has the old file's readers.
+        opener = partial(os.open, mode=0o600 if path.exists() else 0o666)
+        with open(beside, "x", encoding="utf-8", opener=opener) as file:
             with contextlib.suppress(FileNotFoundError):
-                os.fchmod(file.fileno(), stat.S_IMODE(path.stat().st_mode))
+                _inherit(file.fileno(), path)
             file.write(text)
             file.flush()
             os.fsync(file.fileno())
@@ -48,6 +56,43 @@ def replace(path: Path, text: str) -> None:
         os.fsync(directory)
     finally:
         os.close(directory)
+
+
+def _inherit(new: int, path: Path) -> None:
+    """Gives a private file the group, ACL, mode and owner of `path`, or else fewer readers."""
+    old, acl = path.stat(), _acl(path)
+    mode = stat.S_IMODE(old.st_mode)
+    has_group = os.fstat(new).st_gid == old.st_gid or _attempt(lambda: os.fchown(new, -1, old.st_gid))
+    # The directory's default ACL may have given the new file entries that the old one lacks.
+    is_clean = _acl(new) is None or _attempt(lambda: os.removexattr(new, _ACL))
+    if acl is None and is_clean:
+        if not has_group:  # the rights that the old group and all others had in common
+            mode = mode & 0o700 | (mode & mode >> 3 & 0o7) * 0o11
+    elif not (acl and has_group and _attempt(lambda: os.setxattr(new, _ACL, acl))):
+        mode &= 0o700
+    _attempt(lambda: os.fchmod(new, mode))
+    _attempt(lambda: os.fchown(new, old.st_uid, -1))
+
+
+def _acl(file: Path | int) -> bytes | None:
+    """Returns a file's POSIX ACL, if it has one."""
+    try:
+        return os.getxattr(file, _ACL) if sys.platform == "linux" else None
+    except OSError as error:
+        if error.errno not in (errno.ENODATA, errno.ENOTSUP):
+            raise
+        return None
+
+
+def _attempt(change: Callable[[], None]) -> bool:
+    """Returns whether a change was made. It is no error if the user or the file system cannot make it."""
+    try:
+        change()
+    except OSError as error:
+        if error.errno not in (errno.EPERM, errno.EACCES, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL):
+            raise
+        return False
+    return True
 
 
 def private_folder(path: Path) -> None:
