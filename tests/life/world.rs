@@ -98,21 +98,27 @@ impl World {
         self.run(&format!("quorate --home {home} --output json {arguments}"))
     }
 
+    /// The same on a machine whose clock is an hour fast.
+    pub(crate) fn quorate_ahead(&self, home: &str, arguments: &str) -> Ran {
+        let line = format!("quorate --home {home} --output json {arguments}");
+        self.finish(self.spawn_with(&line, Stdio::null(), Clock::wind_ahead))
+    }
+
     pub(crate) fn run(&self, line: &str) -> Ran {
         self.finish(self.spawn(line))
     }
 
     /// Starts one of the programs. Spaces separate the arguments.
     pub(crate) fn spawn(&self, line: &str) -> Process {
-        self.spawn_with(line, Stdio::null())
+        self.spawn_with(line, Stdio::null(), Clock::wind)
     }
 
     /// Starts a program that asks questions.
     pub(crate) fn converse(&self, line: &str) -> Process {
-        self.spawn_with(line, Stdio::piped())
+        self.spawn_with(line, Stdio::piped(), Clock::wind)
     }
 
-    fn spawn_with(&self, line: &str, stdin: Stdio) -> Process {
+    fn spawn_with(&self, line: &str, stdin: Stdio, wind: fn(&Clock, &mut Command)) -> Process {
         let mut words = line.split_whitespace();
         let name = words.next().expect("a line names its program");
         let home = words.clone().skip_while(|word| *word != "--home").nth(1);
@@ -123,7 +129,7 @@ impl World {
             Some(folder) => PathBuf::from(folder).join(name),
             None => quorate_tests::binary(name),
         });
-        self.clock.wind(&mut command);
+        wind(&self.clock, &mut command);
         let output =
             [(); 2].map(|()| tempfile::NamedTempFile::new_in(&self.dir).expect("a scratch file"));
         let [stdout, stderr] = output.each_ref().map(|file| file.reopen().expect("a scratch file"));

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 mod meanwhile;
+mod stolen_keys;
 mod vetoes;
 
 use quorate_tests::{Cluster, binary, eventually, json, ok, reserved_address, stderr};

@@ -15,7 +15,7 @@ use quorate_types::{
     order::order_hash,
     roster::{MAX_CHAIN, roster_hash},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest wait, in milliseconds. Twice that fits into the life of a posting.
 pub const MAX_WAIT: u64 = 14 * Millis::DAY;
@@ -292,10 +292,7 @@ pub fn rules(sheet: &Sheet) -> impl Iterator<Item = (&Held, &Rule)> {
 
 /// Returns the rules after which a later one about the same key has passed.
 #[must_use]
-pub fn replaced_rules(
-    sheet: &Sheet,
-    has_passed: impl Fn(&Hash) -> bool,
-) -> std::collections::BTreeSet<Hash> {
+pub fn replaced_rules(sheet: &Sheet, has_passed: impl Fn(&Hash) -> bool) -> BTreeSet<Hash> {
     let mut latest = BTreeMap::new();
     for (held, rule) in rules(sheet).filter(|(held, _)| has_passed(&held.posting.hash())) {
         let known = latest.entry(&rule.key).or_insert(rank(held));
@@ -319,6 +316,17 @@ pub fn latest_vetoes(sheet: &Sheet) -> BTreeMap<(Option<Hash>, PublicKey), (&Hel
     let mut all: Vec<_> = vetoes(sheet).collect();
     all.sort_by_key(|(held, _)| rank(held));
     all.into_iter().map(|(held, veto)| ((veto.order, veto.by), (held, veto))).collect()
+}
+
+/// Returns the vetoes that a later one of the same operator replaces. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn replaced_vetoes(sheet: &Sheet) -> BTreeSet<Hash> {
+    let mut replaced: BTreeSet<Hash> = vetoes(sheet).map(|(held, _)| held.posting.hash()).collect();
+    for (latest, _) in latest_vetoes(sheet).into_values() {
+        replaced.remove(&latest.posting.hash());
+    }
+    replaced
 }
 
 pub(crate) fn rank(held: &Held) -> (Millis, Hash) {

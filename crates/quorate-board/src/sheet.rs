@@ -2,7 +2,8 @@
 
 use crate::{
     call::Entry,
-    notice::Section,
+    cooling::Veto,
+    notice::{Notice, Section},
     posting::{SignedPosting, VerifiedPosting},
 };
 use quorate_types::{CodecError, Format, Hash, Millis, Part, Reader, Writer};
@@ -23,6 +24,10 @@ pub const MAX_ORDERS_PER_SIGNER: usize = 1024;
 /// rest of the section stays free for other decisions. Not a stable interface.
 #[doc(hidden)]
 pub const MAX_MOVES: usize = 12 * 1024;
+
+/// The postings of their section that only vetoes of everything may use. Each operator has one such
+/// veto at a time, so this is room for several rosters of the largest size.
+const RESERVED_FOR_VETOES: usize = 256;
 
 /// A posting at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,8 +97,19 @@ impl Sheet {
     /// # Errors
     /// The limit that it would pass.
     pub fn check_room(&self, new: &Held, now: Millis) -> Result<(), String> {
-        if self.live(now).count() >= MAX_POSTINGS {
-            return Err(format!("a node keeps at most {MAX_POSTINGS} postings of this kind"));
+        let vetoes_everything =
+            matches!(new.posting.notice(), Notice::Veto(Veto { order: None, .. }));
+        let capacity = match new.posting.notice().section() {
+            Section::Cooling if !vetoes_everything => MAX_POSTINGS - RESERVED_FOR_VETOES,
+            _ => MAX_POSTINGS,
+        };
+        if self.live(now).count() >= capacity {
+            return Err(format!("a node keeps at most {capacity} postings of this kind"));
+        }
+        // It replaces its author's earlier one, so it needs no limit for each signer. Whoever has a
+        // copy of that key could use up such a limit.
+        if vetoes_everything {
+            return Ok(());
         }
         // Whoever has announced a drain can still announce other decisions.
         let counts = |held: &&Held| new.posting.is_move() || !held.posting.is_move();

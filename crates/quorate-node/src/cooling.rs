@@ -15,7 +15,7 @@ use crate::{
 };
 use quorate_board::{
     Held, Notice, Section, Sheet,
-    cooling::{self, Announcement, MUST_WAIT, Stage, Waits, latest_vetoes},
+    cooling::{self, Announcement, MUST_WAIT, Stage, Veto, Waits, latest_vetoes},
     owner,
     rollback::unanimous,
 };
@@ -117,6 +117,21 @@ pub(crate) fn check_order(
     // The pause tells this refusal from other preconditions; earlier callers look for the words.
     let retry_after = Some(std::time::Duration::from_millis(wait));
     Err(Fault { retry_after, ..Fault::new(FaultKind::FailedPrecondition, text) })
+}
+
+/// Returns whether a subject is announced, is a rule that has not passed, or is vetoed already.
+pub(crate) fn holds_back(local: &Local, subject: &Hash) -> Result<bool, Fault> {
+    Ok(is_announced(local, subject)? || is_open(local, subject) || is_vetoed(local, subject)?)
+}
+
+/// Marks what a veto covers at this moment, although the veto is not on the board.
+pub(crate) fn apply_once(local: &Local, veto: &Veto) -> Result<(), Fault> {
+    let marked = settled(local, |counts, now| {
+        // Without sheets, the next call makes all marks again, also if this one fails.
+        let sheets = std::mem::take(&mut counts.sheets);
+        update(local, counts, &sheets, Some(veto), now)
+    });
+    marked?.map_err(|e| e.fault(local))
 }
 
 /// Returns whether a subject has an announcement on the board.
@@ -224,19 +239,26 @@ pub(crate) fn settled<T>(
         && counts.sheets.iter().zip(&sheets).all(|(a, b)| Arc::ptr_eq(a, b));
     if !is_known || counts.is_counting() {
         // After an error the next call reads the store again.
-        update(local, &mut counts, &sheets, now).map_err(|e| e.fault(local))?;
+        update(local, &mut counts, &sheets, None, now).map_err(|e| e.fault(local))?;
         counts.sheets = sheets;
     }
     Ok(read(slot.insert(counts), now))
 }
 
-fn update(local: &Local, counts: &mut Counts, sheets: &[Arc<Sheet>], now: Now) -> Read<()> {
+fn update(
+    local: &Local,
+    counts: &mut Counts,
+    sheets: &[Arc<Sheet>],
+    off_board: Option<&Veto>,
+    now: Now,
+) -> Read<()> {
     let derive = |counts: &Counts| {
         Arc::new(Waits::new(&sheets[0], |hash| counts.marks.get(hash) == Some(&Mark::Passed)))
     };
     counts.waits = derive(counts);
     let mut vetoes = Vetoes::new();
-    for (_, veto) in latest_vetoes(&sheets[0]).into_values().filter(|(_, v)| now.wall <= v.until) {
+    let latest = latest_vetoes(&sheets[0]).into_values().map(|(_, veto)| veto);
+    for veto in latest.filter(|veto| now.wall <= veto.until).chain(off_board) {
         vetoes.entry(veto.order).or_default().push(veto.by);
     }
     // The owner's rule gives nothing where it replaces none, so it passes without a wait.

@@ -1,10 +1,12 @@
 //! Answers the calls about the board (`docs/protocol/board.md`).
 
 mod approvals;
+mod caps;
 pub(crate) mod cooling;
 
 mod ended;
 mod mandates;
+mod refused_veto;
 mod sections;
 pub(crate) mod sweep;
 mod take;
@@ -14,7 +16,7 @@ mod vetoes;
 use crate::{authority::restrictions, core::Core, views::readers::Reader};
 use quorate_board::{
     Held, Section, Sheet,
-    call::{self, Call, Listing, Query, Reply},
+    call::{self, Call, Entry, Listing, Query, Reply},
     posting::hash_of,
 };
 use quorate_rpc::Fault;
@@ -31,7 +33,7 @@ pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
     };
     let now = core.local.now().wall;
     match call {
-        Call::List(query) => list(core, query, &reader, now),
+        Call::List(query) => list(core, query, &reader, now, None),
         Call::Fetch(query, hashes) => {
             let sheet = core.local.sheet(query.section)?;
             let held = hashes.iter().filter_map(|hash| sheet.0.get(hash));
@@ -42,9 +44,9 @@ pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
             Ok(Reply::Postings(shown.map(|held| held.posting.signed().clone()).collect()))
         }
         Call::Post(query, posting, vouchers) => {
-            take::take(core, query, posting, vouchers, &reader)?;
+            let off_board = take::take(core, query, posting, vouchers, &reader)?;
             cooling::follow(core, query.section, &posting.hash())?;
-            list(core, query, &reader, now)
+            list(core, query, &reader, now, off_board)
         }
         Call::Inspect(_, key, order) => {
             let report = mandates::report(core, &reader, key, order.as_ref())?;
@@ -88,7 +90,14 @@ fn digests(core: &Core, now: Millis) -> Result<Reply, Fault> {
     Ok(Reply::Digests(digests))
 }
 
-fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Reply, Fault> {
+/// Signs a listing. `off_board` is the entry of a veto that has just acted without a place on the board.
+fn list(
+    core: &Core,
+    query: &Query,
+    reader: &Reader,
+    now: Millis,
+    off_board: Option<Entry>,
+) -> Result<Reply, Fault> {
     let sheet: &Sheet = &*core.local.sheet(query.section)?;
     let held: Vec<&Held> = match &query.only {
         Some(hash) => sheet.0.get(hash).into_iter().collect(),
@@ -100,7 +109,7 @@ fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Repl
     let listing = Listing {
         roster: core.local.cluster().roster_hash(),
         now,
-        entries: held.iter().map(|held| held.entry()).collect(),
+        entries: off_board.map_or_else(|| held.iter().map(|h| h.entry()).collect(), |e| vec![e]),
         annex: sections::annex(core, query, &held, reader)?,
     };
     Ok(Reply::Listing(core.local.attest(&query.to_bytes(), listing)))

@@ -370,7 +370,12 @@ impl Life {
 
     fn send_veto(&self, id: &str) -> Ran {
         let home = format!("operator-{}", self.model.operators[2]);
-        self.world.quorate(&home, &format!("order veto {id} --reason unasked"))
+        let veto = format!("order veto {id} --reason unasked");
+        // A wrong clock must not keep an operator from vetoing.
+        if self.steps.len().is_multiple_of(2) && !self.model.is_earlier_release {
+            return self.world.quorate_ahead(&home, &veto);
+        }
+        self.world.quorate(&home, &veto)
     }
 
     pub(super) fn id_of(&self, decision: Decision) -> String {

@@ -45,6 +45,15 @@ impl Clock {
             .env("QUORATE_TEST_TIME", self.dir.join("time"));
     }
 
+    /// Has a short command live by a time of day that is an hour ahead of this clock.
+    pub(crate) fn wind_ahead(&self, program: &mut Command) {
+        let shifts = [self.wall.load(Relaxed) + 3600, self.steady.load(Relaxed)];
+        let path = self.dir.join("time-ahead");
+        fs::write(&path, shifts.map(u64::to_ne_bytes).as_flattened()).expect("a scratch file");
+        self.wind(program);
+        program.env("QUORATE_TEST_TIME", path);
+    }
+
     /// Returns a runtime in which [`now`] reads this clock, as it then does on the calling thread.
     pub(crate) fn runtime(&self) -> Runtime {
         let wall = Arc::clone(&self.wall);

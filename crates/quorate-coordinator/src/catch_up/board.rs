@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use quorate_board::{
     Section, VerifiedPosting,
     call::{Call, Query, Reply},
-    cooling::{Stage, can_give},
+    cooling::{Stage, can_give, replaced_vetoes},
     lasting::SECTIONS,
     vetoed::Vetoed,
 };
@@ -76,6 +76,11 @@ fn worth_spreading(section: Section, reading: &Reading) -> Vec<&VerifiedPosting>
     let open: BTreeSet<Hash> = open.map(|(hash, _)| hash).collect();
     let mut postings = Vec::from_iter(reading.postings.values().map(|posting| &**posting));
     postings.retain(|posting| !posting.is_move() || open.contains(&posting.hash()));
+    if section == Section::Cooling {
+        // A node that has never seen an ended veto would stop the orders that came after its end.
+        let replaced = replaced_vetoes(&reading.sheet());
+        postings.retain(|posting| !replaced.contains(&posting.hash()));
+    }
     // A posting can refer to an earlier one.
     postings.sort_by_key(|posting| (posting.is_move(), posting.posting().issued_at));
     postings

@@ -41,8 +41,8 @@ pub(crate) struct Counts {
     pub(crate) marks: BTreeMap<Hash, Mark>,
     /// What vetoes have ended. A mark leaves with its posting, and these stay.
     pub(crate) vetoed: BTreeSet<Hash>,
-    /// The vetoed moves for which that had no room, each with its order's expiry.
-    vetoed_moves: BTreeMap<Hash, Millis>,
+    /// The vetoed subjects for which that had no room, each with its expiry.
+    unlisted: BTreeMap<Hash, Millis>,
     /// The waits that follow from the marks.
     pub(crate) waits: Arc<Waits>,
     /// The sheets from which the marks were made.
@@ -78,11 +78,11 @@ impl Counts {
         for record in Scan::new(store, Tree::Orders, tag::VETOED) {
             vetoed.insert(Hash(record?.0[1..].try_into().map_err(|_| DAMAGED)?));
         }
-        let mut vetoed_moves = BTreeMap::new();
-        for record in Scan::new(store, Tree::Orders, tag::VETOED_MOVE) {
+        let mut unlisted = BTreeMap::new();
+        for record in Scan::new(store, Tree::Orders, tag::VETOED_UNLISTED) {
             let (key, expiry) = record?;
             let hash = Hash(key[1..].try_into().map_err(|_| DAMAGED)?);
-            vetoed_moves.insert(hash, Millis(number(&expiry)?));
+            unlisted.insert(hash, Millis(number(&expiry)?));
         }
         let time = store.get(Tree::Orders, &[tag::RUNNING_TIME])?;
         let time = time.map_or(Ok(0), |bytes| number(&bytes))?;
@@ -90,7 +90,7 @@ impl Counts {
             is_counting: has_count(&marks),
             marks,
             vetoed,
-            vetoed_moves,
+            unlisted,
             waits: Arc::default(),
             sheets: Vec::new(),
             basis: (Vetoes::new(), Millis(0)..=Millis(0)),
@@ -122,27 +122,27 @@ impl Counts {
 
     /// Returns whether the node remembers that a veto has ended a subject.
     pub(crate) fn is_vetoed(&self, subject: &Hash) -> bool {
-        self.vetoed.contains(subject) || self.vetoed_moves.contains_key(subject)
+        self.vetoed.contains(subject) || self.unlisted.contains_key(subject)
     }
 
-    /// Commits vetoed moves with their expiries, and forgets those that expired before `long_ago`.
-    pub(crate) fn add_vetoed_moves(
+    /// Commits vetoed subjects with their expiries, and forgets those that expired before `long_ago`.
+    pub(crate) fn add_unlisted(
         &mut self,
         store: &dyn Store,
-        moves: &[(Hash, Millis)],
+        subjects: &[(Hash, Millis)],
         long_ago: Millis,
     ) -> Read<()> {
-        let key = |hash: &Hash| tagged(tag::VETOED_MOVE, hash.as_bytes());
-        for moves in moves.chunks(MAX_CHANGES) {
-            let old = self.vetoed_moves.iter().filter(|(_, expiry)| **expiry < long_ago);
+        let key = |hash: &Hash| tagged(tag::VETOED_UNLISTED, hash.as_bytes());
+        for subjects in subjects.chunks(MAX_CHANGES) {
+            let old = self.unlisted.iter().filter(|(_, expiry)| **expiry < long_ago);
             let old: Vec<Hash> = old.map(|(hash, _)| *hash).take(MAX_CHANGES).collect();
             let batch = old.iter().fold(Batch::new(), |b, hash| b.delete(Tree::Orders, key(hash)));
             let put = |b: Batch, (hash, expiry): &(Hash, Millis)| {
                 b.put(Tree::Orders, key(hash), expiry.0.to_be_bytes())
             };
-            store.commit(moves.iter().fold(batch, put))?;
-            old.iter().for_each(|hash| _ = self.vetoed_moves.remove(hash));
-            self.vetoed_moves.extend(moves.iter().copied());
+            store.commit(subjects.iter().fold(batch, put))?;
+            old.iter().for_each(|hash| _ = self.unlisted.remove(hash));
+            self.unlisted.extend(subjects.iter().copied());
             self.sheets.clear();
         }
         Ok(())

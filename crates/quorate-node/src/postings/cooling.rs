@@ -1,6 +1,6 @@
 //! Admits rules, vetoes and announcements, and reports how far each wait has come.
 
-use super::unfinished;
+use super::{caps::room, unfinished};
 use crate::{
     access::mandates,
     authority::{answers::holds, widening},
@@ -13,21 +13,19 @@ use quorate_board::{
     Held, Notice, Posting, Section, Sheet,
     call::{Listing, Query},
     cooling::{
-        Announcement, Stage, Stages, Waits, latest_vetoes, replaced_rules, rules, subject, vetoes,
+        Announcement, Stage, Stages, Waits, replaced_rules, replaced_vetoes, subject, vetoes,
     },
     hybrid, owner, readers, refresh, rollback,
-    sheet::{MAX_MOVES, MAX_ORDERS_PER_SIGNER, MAX_PER_SIGNER},
+    sheet::{MAX_MOVES, MAX_ORDERS_PER_SIGNER},
 };
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Format, Hash, Millis, Order, Roster, authority::Holds};
 use std::collections::BTreeSet;
 
-/// The most confirmed rules. With all operators' open postings they still leave room for vetoes.
-const MAX_RULES: usize = 4096;
-
-/// The postings of a signer that only a veto of everything may use.
-const RESERVED: usize = 16;
+/// The most vetoes of single orders that one operator has on the board. This leaves that operator room
+/// to propose rules. A further veto [still stops an order that waits](super::refused_veto).
+const MAX_VETOES: usize = 240;
 
 /// The announcements that stay on the board although they are finished, so that logs can be read.
 /// As many older ones stay if they were not carried out.
@@ -45,17 +43,7 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
         }
         Notice::Veto(veto) if known.is_none() && veto.order.is_some() => {
             let own = vetoes(sheet).filter(|(h, v)| v.by == veto.by && !h.is_over(now));
-            room(own.count() + RESERVED, MAX_PER_SIGNER, "vetoes of one operator; veto with --all")
-        }
-        Notice::Rule(_)
-            if held.confirmed.is_some() && known.is_none_or(|k| k.confirmed.is_none()) =>
-        {
-            room(rules(sheet).count(), MAX_RULES, "rules about cooling-off")
-        }
-        Notice::RollbackRule(_)
-            if held.confirmed.is_some() && known.is_none_or(|k| k.confirmed.is_none()) =>
-        {
-            room(rollback::rules(sheet).count(), MAX_RULES, "rules about quick rollbacks")
+            room(own.count(), MAX_VETOES, "vetoes of one operator; veto with --all")
         }
         Notice::Announcement(announced) if known.is_none() => {
             if !has_room_as_move(core, sheet, held)? {
@@ -90,11 +78,6 @@ pub(super) fn has_room_as_move(core: &Core, sheet: &Sheet, held: &Held) -> Resul
     Ok(held.posting.is_move()
         && sheet.0.len() < MAX_MOVES
         && !cooling::is_announced(&core.local, &subject(&held.posting))?)
-}
-
-fn room(count: usize, most: usize, what: &str) -> Result<(), Fault> {
-    let text = || format!("a node keeps at most {most} {what}");
-    if count < most { Ok(()) } else { Err(Fault::new(FaultKind::FailedPrecondition, text())) }
 }
 
 /// Refuses an announcement that today's quorum has not signed, or that would expire while it waits.
@@ -209,17 +192,17 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
         let removed = done.into_iter().chain(dropped.into_iter().skip(KEPT));
         return removed.map(|held| held.posting.hash()).collect();
     }
-    let latest: BTreeSet<Hash> =
-        latest_vetoes(sheet).values().map(|(h, _)| h.posting.hash()).collect();
-    let earlier =
-        vetoes(sheet).map(|(held, _)| held.posting.hash()).filter(|h| !latest.contains(h));
     let has_passed = |hash: &Hash| cooling::has_passed(&core.local, hash);
     let mut replaced = replaced_rules(sheet, has_passed);
     replaced.extend(owner::replaced_rules(sheet, has_passed));
     replaced.extend(rollback::replaced_rules(sheet, has_passed));
     replaced.extend(readers::replaced_rules(sheet));
     replaced.extend(refresh::replaced_rules(sheet, |_| true));
-    earlier.chain(replaced).chain(hybrid::replaced_rules(sheet, has_passed)).collect()
+    replaced_vetoes(sheet)
+        .into_iter()
+        .chain(replaced)
+        .chain(hybrid::replaced_rules(sheet, has_passed))
+        .collect()
 }
 
 /// Makes a stored posting count: its wait begins, a veto ends others', and withdrawals act.

@@ -20,19 +20,14 @@ use std::{
 
 /// Returns the changes that keep what a commit removes from `sheet`. It cannot fail, so that the
 /// history never keeps a freeze out. Runs under the section's lock.
-pub(super) fn keep(
-    store: &dyn Store,
-    section: Section,
-    sheet: &Sheet,
-    removed: &BTreeSet<Hash>,
-) -> Batch {
+pub(super) fn keep(store: &dyn Store, section: Section, sheet: &Sheet, removed: &[Held]) -> Batch {
     let mut batch = Batch::new();
     if section == Section::Uses {
         return batch;
     }
     let stored = stored_index(store, section);
     let mut index = stored.clone().unwrap_or_else(|| first_index(sheet));
-    for held in removed.iter().filter_map(|hash| sheet.0.get(hash)).filter(|held| is_kept(held)) {
+    for held in removed.iter().filter(|held| is_kept(held)) {
         let bytes = held.stored().to_bytes();
         for dropped in index.add(held.entry(), bytes.len() as u64) {
             batch = batch.delete(Tree::Orders, place(section, &dropped));
@@ -43,6 +38,11 @@ pub(super) fn keep(
         return batch;
     }
     batch.put(Tree::Orders, [tag::ENDED_INDEX, section as u8], index.to_bytes())
+}
+
+/// Returns the node's last statement about a posting that has left the board.
+pub(super) fn entry(store: &dyn Store, section: Section, hash: &Hash) -> Option<Entry> {
+    stored_index(store, section)?.entries().find(|entry| entry.hash == *hash)
 }
 
 /// Lists the ended postings, also those that only the section's next commit removes, and those of the

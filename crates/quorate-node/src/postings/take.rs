@@ -1,12 +1,12 @@
 //! Decides whether a node takes a posting, and stores it.
 
-use super::{sections, sweep};
+use super::{caps, refused_veto, sections, sweep};
 use crate::{
     authority::peers, core::Core, local::board::place, log::unlogged, views::readers::Reader,
 };
 use quorate_board::{
     Held, Notice, PostingError, Section, Sheet, SignedPosting, VerifiedPosting,
-    call::{Listing, Query},
+    call::{Entry, Listing, Query},
     cooling::restricts,
     logged,
 };
@@ -19,13 +19,15 @@ use std::{collections::BTreeSet, sync::Arc};
 pub(super) const MAX_REMOVED: usize = 64;
 
 /// Takes a posting or its new signatures: durable, and in the audit log, when this returns. Blocks.
+///
+/// Returns the entry of a veto that has acted [without a place on the board](refused_veto).
 pub(super) fn take(
     core: &Core,
     query: &Query,
     signed: &SignedPosting,
     vouchers: &[Attested<Listing>],
     caller: &Reader,
-) -> Result<(), Fault> {
+) -> Result<Option<Entry>, Fault> {
     let (local, section) = (&*core.local, query.section);
     let _writer = local.board.writer(section);
     // An earlier call may have failed between its commit and its audit entry.
@@ -44,19 +46,37 @@ pub(super) fn take(
         }
         None => Held { posting: Arc::new(new), arrived: now, confirmed: None },
     };
-    let freshness = held.posting.posting().check_fresh(now);
+    let is_fresh = held.posting.posting().check_fresh(now).is_ok();
     if held.confirmed.is_none()
         && if section == Section::Uses {
             super::approvals::is_bound(core, &sheet, &held.posting, query, vouchers)
         } else {
-            (freshness.is_ok() && held.posting.has_quorum())
+            (is_fresh && held.posting.has_quorum())
                 || is_vouched(core, &held.posting, query, vouchers)?
         }
     {
         held.confirmed = Some(now);
     }
+    let result = put(core, &sheet, held.clone(), caller, now);
+    let Notice::Veto(veto) = held.posting.notice() else { return result.map(|()| None) };
+    match result {
+        // The marks are made under the section's lock, so that no end can replace the veto first.
+        Ok(()) => crate::cooling::settled(local, |_, _| None),
+        Err(refusal) => refused_veto::enforce(core, &sheet, &held, veto, caller, refusal).map(Some),
+    }
+}
+
+/// Puts a posting on the board, if its dates, its section's rules and the limits allow that.
+fn put(
+    core: &Core,
+    sheet: &Arc<Sheet>,
+    held: Held,
+    caller: &Reader,
+    now: Millis,
+) -> Result<(), Fault> {
+    let (section, known) = (held.posting.notice().section(), sheet.0.get(&held.posting.hash()));
     if held.confirmed.is_none() || held.is_over(now) {
-        freshness.map_err(|e| fault(&e))?;
+        held.posting.posting().check_fresh(now).map_err(|e| fault(&e))?;
     }
     if !held.is_live(now) {
         return Err(Fault::denied("no operator of this node's newest roster has signed the order"));
@@ -64,21 +84,24 @@ pub(super) fn take(
     if known == Some(&held) {
         return Ok(());
     }
-    sections::admit(core, &sheet, &held, caller)?;
+    sections::admit(core, sheet, &held, caller)?;
+    let is_news = known.is_none_or(|known| known.confirmed != held.confirmed);
+    if is_news && held.confirmed.is_some() {
+        caps::check_rule(core, sheet, held.posting.notice())?;
+    }
     let is_full = known.is_none()
-        && !super::cooling::has_room_as_move(core, &sheet, &held)?
+        && !super::cooling::has_room_as_move(core, sheet, &held)?
         && sheet.check_room(&held, now).is_err();
     if is_full {
         // Only this commit would remove the postings that have become pointless.
-        let mut rest = Sheet::clone(&sheet);
-        for hash in sections::superseded(core, section, &sheet) {
+        let mut rest = Sheet::clone(sheet);
+        for hash in sections::superseded(core, section, sheet) {
             rest.0.remove(&hash);
         }
         rest.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
     }
-    let is_news = known.is_none_or(|known| known.confirmed != held.confirmed);
-    let tidies = is_full || !(held.posting.is_move() || sweep::is_crowded(section, &sheet));
-    store(core, &sheet, held, is_news, tidies.then_some(now))
+    let tidies = is_full || !(held.posting.is_move() || sweep::is_crowded(section, sheet));
+    store(core, sheet, held, is_news, tidies.then_some(now))
 }
 
 /// Returns whether enough peers under the same newest roster have confirmed the posting.
@@ -153,9 +176,9 @@ pub(super) fn commit(
     events: Vec<Event>,
 ) -> Result<(), Fault> {
     let local = &*core.local;
-    let mut batch = batch.and(super::ended::keep(&*local.store, section, before, removed));
+    let ended: Vec<Held> = removed.iter().filter_map(|hash| after.0.remove(hash)).collect();
+    let mut batch = batch.and(super::ended::keep(&*local.store, section, before, &ended));
     for hash in removed {
-        after.0.remove(hash);
         batch = batch.delete(Tree::Orders, place(section, hash));
     }
     let batch =

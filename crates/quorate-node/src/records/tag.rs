@@ -111,8 +111,8 @@ tags! {
     COOLING_MARK = 59,
     /// `hash` → nothing: a veto has ended this order, roster, backup order or posting.
     VETOED = 90,
-    /// `order hash` → the order's expiry u64: a veto has ended this move, and [`VETOED`] had no room.
-    VETOED_MOVE = 94,
+    /// `hash` → the subject's expiry u64: a veto has ended it, and [`VETOED`] had no room.
+    VETOED_UNLISTED = 94,
     /// → nothing: as a dealer, the node names freezes and waits in its policy.
     EXTENDED_POLICY = 91,
     /// `subject` → the values that it has lately had, for a quick rollback.

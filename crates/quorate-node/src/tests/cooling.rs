@@ -1,10 +1,12 @@
 //! What waits for its cooling-off at a node, and what thieves with a quorum's keys try against it.
 
+mod caps;
 mod drain;
 mod lasting;
 mod liars;
 mod rollback;
 mod simulation;
+mod stolen_keys;
 
 use super::{
     backups::Custodians,

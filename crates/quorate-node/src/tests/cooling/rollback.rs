@@ -9,7 +9,7 @@ use quorate_board::{
     rollback::{self, WINDOW},
 };
 
-const SHORT: u64 = 600_000;
+pub(super) const SHORT: u64 = 600_000;
 const EVERYBODY: [u8; 3] = [101, 102, CAROL];
 
 fn allow(world: &World, key: Option<&str>, wait: u64) -> Hash {
@@ -21,7 +21,7 @@ fn allow(world: &World, key: Option<&str>, wait: u64) -> Hash {
 }
 
 /// Returns a cluster that allows rollbacks, and has these values.
-fn allowing(values: impl IntoIterator<Item = Action>) -> World {
+pub(super) fn allowing(values: impl IntoIterator<Item = Action>) -> World {
     let world = World::with_key();
     for value in values {
         submit(&world, 0, &order(&world, value, Hash::default())).unwrap();
@@ -31,13 +31,13 @@ fn allowing(values: impl IntoIterator<Item = Action>) -> World {
     world
 }
 
-fn unanimous(world: &World, action: Action) -> SignedOrder {
+pub(super) fn unanimous(world: &World, action: Action) -> SignedOrder {
     let signed = order(world, action, Hash::default());
     world.signed(Order::from_bytes(&signed.0.body).unwrap(), &EVERYBODY)
 }
 
 /// Applies an order of a quorum, after the full wait if it needs one.
-fn enact(world: &World, action: Action) {
+pub(super) fn enact(world: &World, action: Action) {
     world.clock.pass(1);
     let signed = order(world, action, Hash::default());
     if submit(world, 0, &signed).is_err() {

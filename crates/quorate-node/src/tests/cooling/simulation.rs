@@ -102,7 +102,7 @@ impl Run {
     }
 }
 
-fn stages(core: &Core, order: Hash) -> Vec<Stage> {
+pub(super) fn stages(core: &Core, order: Hash) -> Vec<Stage> {
     let query = Query { nonce: [4; 32], section: Section::Waiting, only: None, viewer: None };
     let Ok(Reply::Listing(listing)) = crate::postings::call(core, &Call::List(query)) else {
         panic!()
