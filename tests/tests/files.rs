@@ -3,8 +3,16 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod in_place;
+mod readers;
+
 use quorate_tests::{Cluster, binary, ok};
-use std::{fs, os::unix::fs::PermissionsExt, process::Output};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::PathBuf,
+    process::{Command, Output},
+};
 
 /// All of these were made for this test, by the programs that their names say.
 const OPENSSL_KEY: &str = "-----BEGIN PRIVATE KEY-----
@@ -52,6 +60,42 @@ RWRCSwAAAACQ6KVAx/mwnEnkonbrmF9GZxJ29M4bLJWOI912G53ma6CN3IwR9CX8cxKE1p6BN6Wg37K4
 const SIGNIFY_SIGNATURE: &str = "untrusted comment: verify with sig.pub
 RWSOI912G53ma0e8Lw/i+QDHyiMuAmQconDonEIm75rb9SjhiifFMQ3jun/JZ0dtDbeEl4b5hY9YhPQzHWZqrOjeB9/1u12OkQc=
 ";
+
+/// A directory for shell scripts, in which `q` is the CLI of the client and `op` that of an operator.
+struct Folder<'a> {
+    cluster: &'a Cluster,
+    dir: tempfile::TempDir,
+}
+
+impl<'a> Folder<'a> {
+    fn new(cluster: &'a Cluster) -> Self {
+        Self { cluster, dir: tempfile::tempdir().unwrap() }
+    }
+
+    fn at(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn names(&self) -> Vec<String> {
+        let entries = fs::read_dir(&self.dir).unwrap().map(|entry| entry.unwrap().file_name());
+        let mut names: Vec<_> = entries.map(|name| name.into_string().unwrap()).collect();
+        names.sort();
+        names
+    }
+
+    fn run(&self, script: &str) -> Output {
+        let functions = r#"q() { "$QUORATE" --home "$CLIENT" "$@"; }
+            op() { "$QUORATE" --home "$OPERATOR" "$@"; }"#;
+        Command::new("sh")
+            .args(["-c", &format!("{functions}\n{script}")])
+            .env("QUORATE", binary("quorate"))
+            .env("CLIENT", self.cluster.home("client"))
+            .env("OPERATOR", self.cluster.home("operator-1"))
+            .current_dir(&self.dir)
+            .output()
+            .unwrap()
+    }
+}
 
 fn long_message() -> Vec<u8> {
     b"a line of a long message\n".repeat(200)
@@ -114,6 +158,8 @@ fn signatures_and_keys_of_other_tools_work() {
     ok(&cluster.operator(&[&bytes[..], &["--seed"]].concat()));
 
     output_goes_where_it_is_sent(&cluster);
+    in_place::failed_commands_leave_their_input(&cluster);
+    readers::replaced_files_keep_their_readers(&cluster);
 }
 
 /// On the same cluster, since each costs seconds.
@@ -139,7 +185,7 @@ fn output_goes_where_it_is_sent(cluster: &Cluster) {
     let twin = format!("{out}.twin");
     fs::hard_link(&out, &twin).unwrap();
     let script = r#"(echo head; "$@" --out /dev/stdout; echo " tail") > "$0""#;
-    let written = std::process::Command::new("sh")
+    let written = Command::new("sh")
         .args(["-c", script, &out])
         .arg(binary("quorate"))
         .arg("--home")
@@ -159,7 +205,7 @@ fn output_goes_where_it_is_sent(cluster: &Cluster) {
 
     // Ended by a signal in the middle of a file.
     let input = format!("{out}.fifo");
-    assert!(std::process::Command::new("mkfifo").arg(&input).status().unwrap().success());
+    assert!(Command::new("mkfifo").arg(&input).status().unwrap().success());
     let arguments = ["encrypt", "--key", "demo", "--in", &input, "--out", &out];
     let mut child = cluster.start_quorate("client", &arguments);
     let writer = fs::OpenOptions::new().write(true).open(&input).unwrap();
@@ -173,7 +219,7 @@ fn output_goes_where_it_is_sent(cluster: &Cluster) {
         std::thread::sleep(std::time::Duration::from_millis(50));
     }
     let pid = child.id().to_string();
-    assert!(std::process::Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
+    assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
     assert_eq!(child.wait().unwrap().code(), Some(143));
     drop(writer);
     assert_eq!((parts(), fs::read(&out).unwrap()), (0, b"a secret".to_vec()));

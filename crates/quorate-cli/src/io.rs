@@ -3,6 +3,7 @@
 pub mod armored;
 pub mod destination;
 pub(crate) mod hangup;
+pub(crate) mod input;
 pub(crate) mod jsonl;
 pub(crate) mod output;
 pub(crate) mod pace;

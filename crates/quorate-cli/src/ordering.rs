@@ -236,6 +236,12 @@ pub(crate) fn write(file: &Path, papers: &Papers) -> Result<(), Failure> {
     text_file::write(file, &papers.to_texts().concat())
 }
 
+/// Writes papers back to the file that they were read from, and keeps the rest of that file.
+pub(crate) fn rewrite(file: &Path, papers: &Papers) -> Result<(), Failure> {
+    strict::note_unsubmitted(papers, None);
+    text_file::update(file, &papers.to_texts().concat())
+}
+
 /// Reports the fate of an order, with the text `done` if it was carried out.
 pub(crate) fn report_fate(fate: Fate, done: String) -> Ordered<Done> {
     match fate {

@@ -8,6 +8,7 @@ mod help;
 mod ineffective;
 pub(crate) mod line;
 pub(crate) mod manual;
+mod overwrites;
 
 use self::line::CommandLine;
 use crate::{
@@ -36,32 +37,33 @@ pub fn main() -> ExitCode {
     };
     let arguments = quorate_types::invitation::join_arguments(std::env::args_os());
     // Parsing needs the runtime, because resolving a node's name can fetch a newer roster.
-    let CommandLine { cli, ineffective } = match runtime.block_on(CommandLine::read(arguments)) {
-        Ok(line) => line,
-        // Help and version are errors to clap too, but go to stdout and stay text.
-        Err(error) if error.use_stderr() && asks_for_json() => {
-            let text = error.render().to_string();
-            return fail(&Failure::usage(text.trim_end()), Output::Json);
-        }
-        // clap quotes the argument that it refuses, which may have been pasted from anywhere.
-        Err(error) if error.use_stderr() && hides_text(&error.render().to_string()) => {
-            eprint!("{}", error.render());
-            return ExitCode::from(code::USAGE);
-        }
-        Err(error) => {
-            return match error.print() {
-                // A closed pipe, as in `quorate --help | head`, is no failure.
-                Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
-                    fail(&Failure::io("stdout", &e), Output::Text)
-                }
-                _ if error.use_stderr() => ExitCode::from(code::USAGE),
-                _ => ExitCode::SUCCESS,
-            };
-        }
-    };
+    let CommandLine { cli, ineffective, files } =
+        match runtime.block_on(CommandLine::read(arguments)) {
+            Ok(line) => line,
+            // Help and version are errors to clap too, but go to stdout and stay text.
+            Err(error) if error.use_stderr() && asks_for_json() => {
+                let text = error.render().to_string();
+                return fail(&Failure::usage(text.trim_end()), Output::Json);
+            }
+            // clap quotes the argument that it refuses, which may have been pasted from anywhere.
+            Err(error) if error.use_stderr() && hides_text(&error.render().to_string()) => {
+                eprint!("{}", error.render());
+                return ExitCode::from(code::USAGE);
+            }
+            Err(error) => {
+                return match error.print() {
+                    // A closed pipe, as in `quorate --help | head`, is no failure.
+                    Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
+                        fail(&Failure::io("stdout", &e), Output::Text)
+                    }
+                    _ if error.use_stderr() => ExitCode::from(code::USAGE),
+                    _ => ExitCode::SUCCESS,
+                };
+            }
+        };
     ineffective.iter().for_each(|line| tell(format_args!("warning: {line}")));
     start_log(cli.verbosity());
-    match runtime.block_on(cli.run()) {
+    match files.check(&cli.context).and_then(|()| runtime.block_on(cli.run())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => fail(&failure, cli.context.output),
     }

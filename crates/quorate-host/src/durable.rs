@@ -2,6 +2,7 @@
 //!
 //! A mode has the permission bits of a new file. Platforms other than Unix ignore it.
 
+use crate::readers::create_for_state;
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
@@ -36,13 +37,14 @@ impl From<Error> for io::Error {
 /// # Errors
 /// The failed step; its kind is `AlreadyExists` if the name is taken.
 pub fn write_new(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
-    write_synced(path, bytes, mode)?;
+    write_synced(create(path, mode), path, bytes)?;
     sync_name(path).map_err(Error::at("sync", folder(path)))
 }
 
 /// Replaces a file that has one writer at a time. A crash leaves the old content or the new.
 ///
 /// The temporary file is `NAME.new`, so the next attempt removes what a crash has left of it.
+/// The file keeps its permissions, as [`create_for_state`] says.
 ///
 /// # Errors
 /// The failed step.
@@ -56,7 +58,7 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
         Err(error) => return Err(Error::at("remove", &temporary)(error)),
     }
     // The content is durable first, or a crash could leave the final name on an empty file.
-    write_synced(&temporary, bytes, mode)?;
+    write_synced(create_for_state(&temporary, path, mode), &temporary, bytes)?;
     fs::rename(&temporary, path).map_err(Error::at("replace", path))?;
     sync_name(path).map_err(Error::at("sync", folder(path)))
 }
@@ -96,12 +98,12 @@ pub fn create_folder(path: &Path) -> io::Result<()> {
     sync_name(path)
 }
 
-fn write_synced(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
-    let mut file = create(path, mode).map_err(Error::at("make", path))?;
+fn write_synced(created: io::Result<File>, path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let mut file = created.map_err(Error::at("make", path))?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(Error::at("write", path))
 }
 
-fn folder(path: &Path) -> &Path {
+pub(crate) fn folder(path: &Path) -> &Path {
     // The parent of a bare file name is the empty path, which cannot be opened.
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

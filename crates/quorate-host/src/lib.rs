@@ -1,8 +1,8 @@
 //! The host's conventions that all programs share: permissions of secret files ([`exposure`]), the
 //! limit on open files ([`raise_open_files`]), log levels ([`log_filter`]), and temporary errors
-//! ([`passes`]). Its hidden modules have what several of Quorate's crates need: durable files, locks,
-//! reads with a limit, escaping of output, work on several cores, the pace of background passes, and
-//! the program's version.
+//! ([`passes`]). Its hidden modules have what several of Quorate's crates need: durable files, the
+//! readers of a replaced file, locks, reads with a limit, escaping of output, work on several cores,
+//! the pace of background passes, and the program's version.
 
 /// Not a stable interface.
 #[doc(hidden)]
@@ -21,6 +21,9 @@ mod log_filter;
 #[doc(hidden)]
 pub mod new_home;
 mod open_files;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod readers;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod rest;

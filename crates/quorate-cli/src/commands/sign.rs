@@ -7,15 +7,13 @@ pub(crate) mod rsa;
 pub(crate) mod verify;
 pub(crate) mod x509;
 
-use super::{
-    data::crypt::{context, input},
-    legal::Legal,
-};
+use super::{data::crypt::context, legal::Legal};
 use crate::{
     context::Context,
     error::Failure,
     io::{
-        destination::{Content, Destination, is_terminal, protect_input},
+        destination::{Content, Destination, is_terminal, protect_input, replaced_file},
+        input::{Input, redirected_into, refuse_redirection},
         jsonl::{self, Item, bytes_field},
         output::Output as Form,
     },
@@ -180,8 +178,17 @@ pub(crate) async fn run(cx: &Context, args: &Sign) -> Result<(), Failure> {
     let json = cx.output == Form::Json;
     let context = context(&args.context)?;
     // Checked first, so that nodes do not log and count a signature that is then discarded.
-    if !args.jsonl {
-        protect_input(args.message.path(), args.out.as_deref())?;
+    let (path, out) = (args.message.path(), args.out.as_deref());
+    if args.jsonl {
+        refuse_redirection(path, out)?;
+    } else {
+        protect_input(path, out)?;
+        // `>>` may append a signature to its message.
+        if redirected_into(path, out).is_some_and(|file| file.len() == 0) {
+            return Err(Failure::usage(
+                "one file is the input and the output; after `>` the shell has emptied it already",
+            ));
+        }
     }
     if args.format.is_none_or(SignFormat::is_binary)
         && !json
@@ -193,6 +200,10 @@ pub(crate) async fn run(cx: &Context, args: &Sign) -> Result<(), Failure> {
              to write it anyway, or --format ssh or minisign",
         ));
     }
+    // A file that cannot be replaced fails here. Opening a FIFO would end its reader.
+    if replaced_file(out).is_some() {
+        Destination::open(out, Content::Public)?;
+    }
     let client = args.legal.attach(cx.client()?)?;
     let signer = Signer {
         client: &client,
@@ -201,7 +212,8 @@ pub(crate) async fn run(cx: &Context, args: &Sign) -> Result<(), Failure> {
         context: &context,
         participants: Participants::default(),
     };
-    let from = input(args.message.path())?;
+    let from = Input::open(path, out)?;
+    let from = if args.jsonl { from } else { from.protected() };
     args.rsa.check_key(&signer.key)?;
     if signer.key.public().rsa_public_key().is_some() {
         return rsa::sign(signer, from, args, json).await;
@@ -210,7 +222,7 @@ pub(crate) async fn run(cx: &Context, args: &Sign) -> Result<(), Failure> {
         || matches!(args.format, Some(SignFormat::Der | SignFormat::Recoverable));
     // The key's suite selects the scheme: ECDSA, or else Ed25519.
     match signer.key.ecdsa_public_key() {
-        Some(_) if args.jsonl => ecdsa::sign_lines(signer, from, args).await,
+        Some(_) if args.jsonl => ecdsa::sign_lines(signer, from).await,
         Some(_) => ecdsa::sign_file(signer, from, args, json).await,
         None if needs_ecdsa => Err(Failure::usage(format!(
             "the formats der and recoverable need an ECDSA key, and --digest one for ECDSA or RSA; \
@@ -218,13 +230,13 @@ pub(crate) async fn run(cx: &Context, args: &Sign) -> Result<(), Failure> {
             signer.key.name(),
             signer.key.public().suite
         ))),
-        None if args.jsonl => sign_lines(signer, from, args).await,
+        None if args.jsonl => sign_lines(signer, from).await,
         None => sign_file(signer, from, args, json).await,
     }
 }
 
-async fn sign_lines(mut signer: Signer<'_>, from: impl Read, args: &Sign) -> Result<(), Failure> {
-    let output = Destination::open(args.out.as_deref(), Content::Public)?;
+async fn sign_lines(mut signer: Signer<'_>, from: Input) -> Result<(), Failure> {
+    let output = from.output(Content::Public)?;
     let ended = jsonl::run(from, output, ["message"], async |items: Vec<[Item; 1]>| {
         let messages: Vec<&[u8]> = items.iter().map(|[m]| &m[..]).collect();
         let signatures = signer.sign_batch(&messages).await?;
@@ -356,7 +368,7 @@ fn read_raw_message(from: impl Read) -> Result<Vec<u8>, Failure> {
     let most = u64::try_from(MAX_SIGN_MESSAGE).unwrap_or(u64::MAX);
     let mut bytes = Vec::with_capacity(MAX_SIGN_MESSAGE + 1);
     // One extra byte reveals a longer message, which must not be signed in truncated form.
-    from.take(most + 1).read_to_end(&mut bytes).map_err(|e| Failure::io("input", &e))?;
+    from.take(most + 1).read_to_end(&mut bytes).map_err(|e| read_failure(&e))?;
     if bytes.len() > MAX_SIGN_MESSAGE {
         return Err(Failure::usage(format!(
             "a message that is signed as it is has at most {MAX_SIGN_MESSAGE} bytes; --format ssh \
@@ -377,7 +389,7 @@ fn comment(args: &Sign) -> String {
 
 pub(super) fn read_failure(error: &std::io::Error) -> Failure {
     match error.kind() {
-        // `ssh::message` reports an invalid namespace with this kind.
+        // `ssh::message` reports an invalid namespace with this kind, and `Input` a protected file.
         std::io::ErrorKind::InvalidInput => Failure::usage(error),
         _ => Failure::io("input", error),
     }

@@ -48,7 +48,7 @@ impl CommandLine {
         words: impl IntoIterator<Item = W>,
     ) -> Result<Self, Error> {
         let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
-        let own::CommandLine { cli, mut ineffective } = own::CommandLine::read(&words).await?;
+        let own::CommandLine { cli, mut ineffective, .. } = own::CommandLine::read(&words).await?;
         JOURNAL.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&cli.context.journal);
         let stated = format!("{cli:#?}");
         let cli = Cli::try_from(cli)?;

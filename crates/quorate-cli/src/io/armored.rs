@@ -1,7 +1,13 @@
 //! Streams ciphertexts as text: `--armor` writes it, and every command that decrypts detects it.
 
+mod surroundings;
+
+pub(crate) use self::surroundings::Surplus;
+
+use self::surroundings::Surroundings;
 use super::{
     destination::{Content, Destination, is_terminal},
+    input::Origin,
     text_stream::Utf8,
 };
 use crate::failure::Failure;
@@ -101,7 +107,10 @@ impl Sealed {
     /// # Errors
     /// Fails on an I/O error.
     pub fn open(path: Option<&Path>, armor: bool) -> Result<Self, Failure> {
-        let to = Destination::open(path, Content::Public)?;
+        Self::new(Destination::open(path, Content::Public)?, armor)
+    }
+
+    pub(crate) fn new(to: Destination, armor: bool) -> Result<Self, Failure> {
         if armor {
             Armorer::new(to).map(Self::Armored).map_err(|e| Failure::io("output", &e))
         } else {
@@ -147,10 +156,19 @@ impl Write for Sealed {
 }
 
 /// Returns a reader of the ciphertext in `from`, which is binary or armoured inside a text.
+/// Reading fails if that text has a second ciphertext.
 ///
 /// # Errors
 /// Fails on a read error.
-pub fn unarmored(mut from: impl Read + Send + 'static) -> Result<Box<dyn Read + Send>, Failure> {
+pub fn unarmored(from: impl Read + Send + 'static) -> Result<Box<dyn Read + Send>, Failure> {
+    unarmored_from(from, Origin::Elsewhere)
+}
+
+/// As [`unarmored`]. Reading also fails with a [`Surplus`] if the output would replace other text.
+pub(crate) fn unarmored_from(
+    mut from: impl Read + Send + 'static,
+    origin: Origin,
+) -> Result<Box<dyn Read + Send>, Failure> {
     let failed = |error| Failure::io("input", &error);
     let mut start = Vec::new();
     (&mut from).take(SIGNATURE).read_to_end(&mut start).map_err(failed)?;
@@ -158,7 +176,7 @@ pub fn unarmored(mut from: impl Read + Send + 'static) -> Result<Box<dyn Read + 
         return Err(Failure::verification(format!("the input is {kind}")));
     }
     // Put the inspected bytes back in front, since a pipe cannot be rewound.
-    open(Utf8::new(io::Cursor::new(start).chain(from))).map_err(failed)
+    open(Utf8::new(io::Cursor::new(start).chain(from)), origin).map_err(failed)
 }
 
 /// Describes input that users mistake for a ciphertext, by its first bytes.
@@ -178,7 +196,10 @@ fn foreign_format(start: &[u8]) -> Option<&'static str> {
     formats.into_iter().find(|(prefix, _)| start.starts_with(prefix)).map(|(_, kind)| kind)
 }
 
-fn open(mut from: impl BufRead + Send + 'static) -> io::Result<Box<dyn Read + Send>> {
+fn open(
+    mut from: impl BufRead + Send + 'static,
+    origin: Origin,
+) -> io::Result<Box<dyn Read + Send>> {
     let begin = format!("-----BEGIN {}-----", Title::CIPHERTEXT.0);
     let mut start = Vec::new();
     (&mut from).take(KIND.len() as u64).read_to_end(&mut start)?;
@@ -193,11 +214,13 @@ fn open(mut from: impl BufRead + Send + 'static) -> io::Result<Box<dyn Read + Se
         let line = if line == KIND.len() { 0 } else { line };
         let found =
             std::str::from_utf8(&start[line..]).ok().and_then(|text| text.split_once(&begin));
-        if let Some((_, body)) = found {
+        if let Some((indent, body)) = found {
+            let around = Surroundings::new(&start[..line + indent.len()], origin);
             // Pasting can join lines, so base64 may follow on the BEGIN line itself.
             let body = io::Cursor::new(body.as_bytes().to_vec()).chain(from);
             return Ok(Box::new(Dearmorer {
                 from: BufReader::new(body),
+                around,
                 ended: false,
                 digits: Vec::new(),
                 ready: Vec::new(),
@@ -212,7 +235,8 @@ fn open(mut from: impl BufRead + Send + 'static) -> io::Result<Box<dyn Read + Se
 /// Decodes the output of an [`Armorer`], starting after the BEGIN line.
 struct Dearmorer<R> {
     from: BufReader<R>,
-    /// Whether the END line was reached.
+    around: Surroundings,
+    /// Whether the END line was reached, and the text after it was checked.
     ended: bool,
     /// Base64 digits that do not yet form a group of four.
     digits: Vec<u8>,
@@ -229,13 +253,15 @@ impl<R: Read> Dearmorer<R> {
         }
         // Standard base64 has no dash, so the first one begins the END line.
         let end = text.iter().position(|byte| *byte == b'-');
+        let length = end.unwrap_or(text.len());
         // Skip mail quoting and any kind of white space between the digits.
-        self.digits.extend(
-            text[..end.unwrap_or(text.len())]
-                .iter()
-                .filter(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=')),
-        );
-        let length = text.len();
+        for &byte in &text[..length] {
+            if byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=') {
+                self.digits.push(byte);
+            } else {
+                self.around.skip(byte);
+            }
+        }
         self.from.consume(length);
         // A buffer can end inside a group of four digits, whose rest comes with the next read.
         let whole = match end {
@@ -244,6 +270,10 @@ impl<R: Read> Dearmorer<R> {
         };
         self.ready.clear();
         self.position = 0;
+        // The ciphertext's last bytes are held back until the whole input is known.
+        if end.is_some() {
+            self.around.finish(&mut self.from)?;
+        }
         let decoded = STANDARD.decode_vec(&self.digits[..whole], &mut self.ready);
         decoded.map_err(|_| damaged("the base64 between its lines is damaged"))?;
         self.digits.drain(..whole);
@@ -325,6 +355,35 @@ mod tests {
         let text = armored(&[7; 200]);
         assert!(read(&text.as_bytes()[..text.len() / 2]).is_err());
         assert!(read(text.replacen("Bw", "B", 1).as_bytes()).is_err());
+    }
+
+    #[test]
+    fn a_second_ciphertext_is_an_error() {
+        let binary = [b"QRT1\0\x01", &[b'x'; 200][..]].concat();
+        let (text, gap) = (armored(&binary), "words\n".repeat(30_000));
+        let utf16 = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+        let wide: [Vec<u8>; 2] = [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)];
+        let beheaded = text.replacen("BEGIN", "BEGUN", 1);
+        let line = format!("{{\"wrapped\":\"{}\"}}\n", STANDARD.encode(&binary));
+        let [text, gap, beheaded, line] = [&text, &gap, &beheaded, &line].map(String::as_bytes);
+        let inputs: [&[&[u8]]; 11] = [
+            &[text, text],
+            &[text, gap, text],
+            &[text, &binary],
+            &[b"\n", &binary, b"\n", text],
+            &[text, beheaded],
+            &[beheaded, text],
+            &[b"\xe4 ", text, text],
+            &[text, line],
+            &[text, &wide[0]],
+            &[&wide[0], text, text],
+            &[&wide[1], &binary],
+        ];
+        for (at, parts) in inputs.iter().enumerate() {
+            let error = read(&parts.concat()).unwrap_err();
+            assert!(matches!(error.downcast(), Ok(Surplus::Ciphertext)), "{at}");
+        }
+        assert_eq!(read(&[text, gap].concat()).unwrap(), binary);
     }
 
     #[test]

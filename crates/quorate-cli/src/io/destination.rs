@@ -4,6 +4,7 @@
 use super::partial::Partial;
 use crate::failure::Failure;
 use quorate_client::file::{Target, target};
+use quorate_host::readers::{self, Method};
 use std::{
     fs::{File, Metadata},
     io::{self, IoSlice, IsTerminal, Write},
@@ -37,7 +38,10 @@ enum Place {
     File {
         partial: Partial,
         path: PathBuf,
-        old: Option<Box<Metadata>>,
+        /// Whether a file was there when the command began.
+        is_replacement: bool,
+        /// The state in which the command opened that file, if it is the input.
+        input: Option<Box<Metadata>>,
         /// Whether other commands may replace the file at the same time.
         is_contended: bool,
     },
@@ -69,11 +73,24 @@ impl Destination {
             return Ok(Self { file, place: Place::Stream, terminal: None });
         };
         // The temporary file gets this mode at creation, since it holds the same data.
-        let mode = if content == Content::Secret { 0o600 } else { 0o666 };
-        let (file, partial) = Partial::create(&path, mode)?;
-        let old = old.map(Box::new);
-        let place = Place::File { partial, path, old, is_contended: false };
+        let is_replacement = old.is_some();
+        let is_private = is_replacement || content == Content::Secret;
+        let (file, partial) =
+            Partial::create(&path, if is_private { readers::PRIVATE } else { 0o666 })?;
+        if is_replacement {
+            // A refusal comes now, before the command has used a key.
+            readers::prepare(&file, &path)?;
+        }
+        let place = Place::File { partial, path, is_replacement, input: None, is_contended: false };
         Ok(Self { file, place, terminal: None })
+    }
+
+    /// Makes [`keep`](Self::keep) fail if the file is no longer in the state in which it was `read`.
+    pub(super) fn replacing(mut self, read: &Metadata) -> Self {
+        if let Place::File { input, .. } = &mut self.place {
+            *input = Some(Box::new(read.clone()));
+        }
+        self
     }
 
     /// Commits the output: syncs a file and gives it its final name.
@@ -81,15 +98,26 @@ impl Destination {
     /// # Errors
     /// Fails on an I/O error.
     pub fn keep(mut self) -> Result<(), Failure> {
-        let Place::File { partial, path, old, is_contended } = self.place else {
+        let Place::File { partial, path, is_replacement, input, is_contended } = self.place else {
             return self.file.flush().map_err(|e| Failure::io("output", &e));
         };
-        let inherited = old.map_or(Ok(()), |old| target::inherit(&self.file, &old));
+        let failed = |error| Failure::io(path.display(), &error);
+        // Once more, since the old file's permissions may have changed during a long run.
+        let method = match is_replacement {
+            true => readers::prepare(&self.file, &path).map_err(failed)?,
+            false => Method::Rename,
+        };
         // Sync before the rename, so that a crash cannot leave the name on incomplete data.
-        inherited
-            .and_then(|()| self.file.sync_all())
-            .and_then(|()| partial.replace(&path, is_contended))
-            .map_err(|e| Failure::io(path.display(), &e))
+        self.file.sync_all().map_err(failed)?;
+        let state = |file: &Metadata| (file.ino(), file.len(), file.modified().ok());
+        if input.is_some_and(|read| path.metadata().is_ok_and(|now| state(&now) != state(&read))) {
+            return Err(Failure::new(format!(
+                "{} was changed while this command read it, and is not replaced: stop its writer, \
+                 or name another --out",
+                path.display()
+            )));
+        }
+        partial.replace(&path, method, is_contended, target::copy_into).map_err(failed)
     }
 
     /// Begins a file again, whose temporary file may be gone: its writers remove those of their
@@ -167,12 +195,16 @@ pub(crate) fn protect_input(input: Option<&Path>, out: Option<&Path>) -> Result<
         None => stream_metadata(io::stdin()),
     };
     if input.is_ok_and(|input| is_same_file(&input, &old)) {
-        let out = out.display();
-        return Err(Failure::usage(format!(
-            "{out} is an input of this command, and the output would replace it: name another file"
-        )));
+        return Err(input_in_danger(out));
     }
     Ok(())
+}
+
+pub(crate) fn input_in_danger(out: &Path) -> Failure {
+    let out = out.display();
+    Failure::usage(format!(
+        "{out} is an input of this command, and the output would replace it: name another file"
+    ))
 }
 
 /// Returns the metadata of the existing file that this output would replace.
@@ -305,6 +337,27 @@ mod tests {
         drop(to);
         assert_eq!(fs::read(&path).unwrap(), b"old");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn an_input_that_has_grown_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        fs::write(&path, "one").unwrap();
+        let to = Destination::open(Some(&path), Content::Public).unwrap();
+        let to = to.replacing(&path.metadata().unwrap());
+        fs::write(&path, "one, two").unwrap();
+        assert!(to.keep().unwrap_err().message.contains("was changed"));
+        assert_eq!(fs::read(&path).unwrap(), b"one, two");
+    }
+
+    #[test]
+    fn unfinished_output_is_as_private_as_its_target() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        write(&path, Content::Secret, b"old");
+        let to = Destination::open(Some(&path), Content::Public).unwrap();
+        assert_eq!(to.file.metadata().unwrap().mode() & 0o777, 0o600);
     }
 
     #[test]

@@ -3,14 +3,18 @@
 //! Each input line is an object, whose optional `id` is copied to its result byte for byte. The
 //! output has a line for each input line, in the same order: the result, or an `error`.
 
+mod losses;
 mod object;
 
-use self::object::Members;
-use super::{destination::Destination, output::count, text_stream::Utf8};
+use self::{losses::Losses, object::Members};
+use super::{destination::Destination, input::Input, output::count, text_stream::Utf8};
 use crate::error::Failure;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value, json};
-use std::io::{BufRead, Read, Write};
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    io::{BufRead, Read, Write},
+};
 use zeroize::{Zeroize, Zeroizing};
 
 /// Items in one request.
@@ -27,6 +31,19 @@ pub(crate) type Item = Zeroizing<Vec<u8>>;
 /// The fields of one output line, or that line's failure.
 pub(crate) type LineResult = Result<Map<String, Value>, Failure>;
 
+/// The result of one line.
+pub(crate) struct Converted {
+    pub(crate) fields: Map<String, Value>,
+    /// The plaintext that the fields contain, also if it is encrypted there.
+    pub(crate) plaintext: Option<Item>,
+}
+
+impl From<Map<String, Value>> for Converted {
+    fn from(fields: Map<String, Value>) -> Self {
+        Self { fields, plaintext: None }
+    }
+}
+
 /// An output line with one base64 field.
 pub(crate) fn bytes_field(name: &str, bytes: &[u8]) -> Map<String, Value> {
     Map::from_iter([(name.to_owned(), Value::String(STANDARD.encode(bytes)))])
@@ -42,7 +59,7 @@ pub(crate) struct Field {
 #[derive(Clone, Copy)]
 struct Alias {
     name: &'static str,
-    /// A field that may accompany the alias, and is ignored.
+    /// A field with the plaintext that may accompany the alias. No output line repeats it.
     beside: &'static str,
 }
 
@@ -59,11 +76,15 @@ impl From<&'static str> for Field {
 impl Field {
     /// Removes the field from a line. If both names occur, the alias remains and the caller rejects
     /// it.
-    fn take(self, line: &mut Members<'_>) -> Option<Zeroizing<String>> {
+    fn take<'a>(
+        self,
+        line: &mut Members<'a>,
+        ignored: &mut Option<&'a str>,
+    ) -> Option<Zeroizing<String>> {
         let value = line.remove(self.name).or_else(|| {
             let Alias { name, beside } = self.alias?;
             let value = line.remove(name)?;
-            line.remove(beside);
+            *ignored = line.remove(beside);
             Some(value)
         });
         serde_json::from_str(value?).ok().map(Zeroizing::new)
@@ -74,64 +95,53 @@ impl Field {
 /// A bad line yields an error line. A failed request ends the run.
 ///
 /// # Errors
-/// Fails if a request fails, or with the exit code of the first line that failed.
-pub(crate) async fn run<const N: usize>(
-    input: impl Read,
+/// Fails if a request fails, or with the exit code of the first line that failed. Fails and leaves
+/// the output's file as it is, if that has a line whose content the output lacks.
+pub(crate) async fn run<const N: usize, T: Into<Converted>>(
+    input: Input,
     mut output: Destination,
     fields: [impl Into<Field>; N],
-    work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<LineResult>, Failure>,
+    work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<Result<T, Failure>>, Failure>,
 ) -> Result<(), Failure> {
+    let (origin, fields) = (input.origin(), fields.map(Into::into));
     let (failed, total) = each(input, &mut output, fields, work).await?;
-    // Keep the output file even if some lines failed, as on stdout.
+    failed.losses.protect(&origin, fields)?;
+    // Keep any other output file even if some lines failed, as on stdout.
     output.keep()?;
     failed.end(total)
 }
 
-async fn each<const N: usize>(
+async fn each<const N: usize, T: Into<Converted>>(
     input: impl Read,
     output: &mut impl Write,
     fields: [impl Into<Field>; N],
-    mut work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<LineResult>, Failure>,
+    mut work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<Result<T, Failure>>, Failure>,
 ) -> Result<(Failed, u64), Failure> {
     let fields = fields.map(Into::into);
-    let mut lines = Lines { from: Utf8::new(input), line: 0, number: 0 };
+    let mut lines = Lines::new(input);
     let mut failed = Failed::default();
     loop {
-        // `ids` and `faults` have an entry for each line, `items` only for the valid lines.
-        let mut ids = Vec::new();
+        // `batch` has an entry for each line, `items` only for the valid lines.
+        let mut batch = Vec::new();
         let mut items = Vec::new();
-        let mut faults = Vec::new();
         let mut bytes = 0;
-        let mut first_line = 0;
         let mut broken = Ok(());
         // Fill a batch, up to a number of lines or of bytes.
-        while ids.len() < MAX_ITEMS && bytes < MAX_BYTES {
+        while batch.len() < MAX_ITEMS && bytes < MAX_BYTES {
             // The lines before an unreadable one still get their results.
-            let line = lines.next().unwrap_or_else(|failure| {
+            let text = lines.next().unwrap_or_else(|failure| {
                 broken = Err(failure);
                 None
             });
-            let Some(line) = line else { break };
-            bytes += line.len();
-            if ids.is_empty() {
-                first_line = lines.line;
-            }
-            let (id, item) = parse(&line, fields);
-            ids.push(id);
-            match item {
-                Ok(item) => {
-                    items.push(item);
-                    faults.push(None);
-                }
-                Err(failure) => {
-                    let message = format!("line {}: {}", lines.line, failure.message);
-                    faults.push(Some(Failure { message, ..failure }));
-                }
-            }
+            let Some(text) = text else { break };
+            bytes += text.len();
+            let (mut line, item) = parse(&text, fields);
+            line.number = lines.line;
+            batch.push((line, item.map(|item| items.push(item))));
         }
-        if ids.is_empty() {
+        let Some(first_line) = batch.first().map(|(line, _)| line.number) else {
             return broken.map(|()| (failed, lines.number));
-        }
+        };
         // One call for all valid lines. A batch without any asks no node.
         let mut results = if items.is_empty() {
             Vec::new()
@@ -143,12 +153,19 @@ async fn each<const N: usize>(
         }
         .into_iter();
         // Merge the results back among the faulty lines, in the order of the input.
-        for (id, fault) in ids.into_iter().zip(faults) {
-            let result = match fault {
-                Some(failure) => Err(failure),
-                None => results.next().unwrap_or_else(|| Err(Failure::new("no result"))),
-            };
-            write(output, id.as_deref(), result, &mut failed)?;
+        for (line, parsed) in batch {
+            let is_invalid = parsed.is_err();
+            let result = parsed
+                .and_then(|()| results.next().unwrap_or_else(|| Err(Failure::new("no result"))))
+                .and_then(|result| {
+                    let Converted { fields, plaintext } = result.into();
+                    let encoded = encode(line.id.as_deref(), fields)?;
+                    failed.losses.check_ignored(&line, plaintext.as_ref());
+                    Ok(encoded)
+                });
+            // A failed item still gets its line, with the error in place of a result.
+            let encoded = result.or_else(|failure| failed.note(&line, failure, is_invalid))?;
+            output.write_all(&encoded).map_err(|e| Failure::io("output", &e))?;
         }
         // A program at the other end of a pipe gets each batch as soon as it is done.
         output.flush().map_err(|e| Failure::io("output", &e))?;
@@ -162,25 +179,6 @@ pub(crate) fn write_line(
     fields: Map<String, Value>,
 ) -> Result<(), Failure> {
     output.write_all(&encode(None, fields)?).map_err(|e| Failure::io("output", &e))
-}
-
-fn write(
-    output: &mut impl Write,
-    id: Option<&str>,
-    result: LineResult,
-    failed: &mut Failed,
-) -> Result<(), Failure> {
-    // A failed item still gets its line, with the error in place of a result.
-    let line = result.and_then(|fields| encode(id, fields)).or_else(|failure| {
-        let fields = [
-            ("error", json!(failure.to_string())),
-            ("exit_code", json!(failure.code)),
-            ("error_code", json!(failure.diagnostic().code.name)),
-        ];
-        failed.note(failure);
-        encode(id, Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value))))
-    })?;
-    output.write_all(&line).map_err(|e| Failure::io("output", &e))
 }
 
 /// Encodes a line, with the text of its `id`. Refuses one that no command could read again.
@@ -219,12 +217,24 @@ fn too_long(line: impl std::fmt::Display) -> Failure {
 struct Failed {
     count: u64,
     first: Option<Failure>,
+    losses: Losses,
 }
 
 impl Failed {
-    fn note(&mut self, failure: Failure) {
+    /// Counts a failed line, and returns its output line. That of an invalid one has its number.
+    fn note(&mut self, line: &Line, failure: Failure, is_invalid: bool) -> Result<Item, Failure> {
+        let numbered = failure.clone().reworded(|text| format!("line {}: {text}", line.number));
+        self.losses.add(line, &numbered);
+        let failure = if is_invalid { numbered } else { failure };
+        let fields = [
+            ("error", json!(failure.to_string())),
+            ("exit_code", json!(failure.code)),
+            ("error_code", json!(failure.diagnostic().code.name)),
+        ];
         self.first.get_or_insert(failure);
         self.count += 1;
+        let fields = Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value)));
+        encode(line.id.as_deref(), fields)
     }
 
     fn end(&self, total: u64) -> Result<(), Failure> {
@@ -247,6 +257,10 @@ struct Lines<R> {
 }
 
 impl<R: Read> Lines<R> {
+    fn new(from: R) -> Self {
+        Self { from: Utf8::new(from), line: 0, number: 0 }
+    }
+
     /// The next line that is not empty.
     fn next(&mut self) -> Result<Option<Zeroizing<Vec<u8>>>, Failure> {
         loop {
@@ -272,41 +286,58 @@ impl<R: Read> Lines<R> {
     }
 }
 
-/// The id of a line, and its fields.
-fn parse<const N: usize>(
-    line: &[u8],
+/// What is kept of an input line while its fields are converted.
+#[derive(Default)]
+struct Line {
+    number: u64,
+    id: Option<String>,
+    /// The JSON value of a field that is accepted and not converted.
+    ignored: Option<Zeroizing<String>>,
+    /// A hash by which to find the line in a file, however a filter has formatted it.
+    fingerprint: u64,
+}
+
+/// Returns a line without its number, and its fields.
+fn parse<const N: usize>(text: &[u8], fields: [Field; N]) -> (Line, Result<[Item; N], Failure>) {
+    let mut line = Line::default();
+    let items = decode(text, fields, &mut line);
+    let mut hasher = DefaultHasher::new();
+    match &items {
+        Ok(items) => items.iter().for_each(|item| item.hash(&mut hasher)),
+        Err(_) => {
+            text.iter().filter(|b| !b.is_ascii_whitespace()).for_each(|b| hasher.write_u8(*b))
+        }
+    }
+    (Line { fingerprint: hasher.finish(), ..line }, items)
+}
+
+fn decode<const N: usize>(
+    text: &[u8],
     fields: [Field; N],
-) -> (Option<String>, Result<[Item; N], Failure>) {
-    let mut object = match object::members(line) {
-        Ok(Some(object)) => object,
-        Ok(None) => return (None, Err(expected(fields))),
-        Err(reason) => return (None, Err(Failure::usage(reason))),
-    };
+    line: &mut Line,
+) -> Result<[Item; N], Failure> {
+    let mut object =
+        object::members(text).map_err(Failure::usage)?.ok_or_else(|| expected(fields))?;
     // Taken first, so that an error line carries the id too.
-    let id = object.remove("id").map(str::to_owned);
-    let mut items = std::array::from_fn(|_| Item::default());
+    line.id = object.remove("id").map(str::to_owned);
+    let (mut items, mut ignored) = (std::array::from_fn(|_| Item::default()), None);
     for (item, field) in items.iter_mut().zip(fields) {
-        let Some(mut text) = field.take(&mut object) else { return (id, Err(expected(fields))) };
-        // `base64` and MIME encoders wrap their lines.
-        text.retain(|c| !c.is_whitespace());
-        match STANDARD.decode(text.as_bytes()) {
-            Ok(bytes) => *item = Zeroizing::new(bytes),
-            Err(e) => {
-                let message =
-                    format!("{} is not base64 (RFC 4648 §4, with padding): {e}", field.name);
-                return (id, Err(Failure::usage(message)));
-            }
-        }
+        let text = field.take(&mut object, &mut ignored).ok_or_else(|| expected(fields))?;
+        *item = from_base64(text).map_err(|e| {
+            Failure::usage(format!("{} is not base64 (RFC 4648 §4, with padding): {e}", field.name))
+        })?;
     }
+    line.ignored = ignored.map(|value| Zeroizing::new(value.to_owned()));
     // Ignoring an unknown field, such as a per-line "context", would silently change the result.
-    match object.keys().next() {
-        Some(other) => {
-            let other: String = other.chars().take(64).collect();
-            let text = format!("{other} means nothing here; {}", expected(fields).message);
-            (id, Err(Failure::usage(text)))
-        }
-        None => (id, Ok(items)),
-    }
+    let Some(other) = object.keys().next() else { return Ok(items) };
+    let other: String = other.chars().take(64).collect();
+    Err(Failure::usage(format!("{other} means nothing here; {}", expected(fields).message)))
+}
+
+fn from_base64(mut text: Zeroizing<String>) -> Result<Item, base64::DecodeError> {
+    // `base64` and MIME encoders wrap their lines.
+    text.retain(|c| !c.is_whitespace());
+    STANDARD.decode(text.as_bytes()).map(Zeroizing::new)
 }
 
 fn expected<const N: usize>(fields: [Field; N]) -> Failure {

@@ -1,6 +1,7 @@
 //! Temporary files and directories, which are removed if the command fails or a signal ends it.
 
 use quorate_client::file::target;
+use quorate_host::readers::Method;
 use rustix::fs::{FlockOperation, flock};
 use std::{
     ffi::OsStr,
@@ -70,13 +71,19 @@ impl Partial {
     /// # Errors
     /// Fails on an I/O error.
     pub fn put(self, target: &Path) -> io::Result<()> {
-        self.replace(target, false)
+        self.replace(target, Method::Rename, false, target::overwrite)
     }
 
     /// As [`Self::put`]. If the target `is_contended`, copies over it take turns, because the removal
     /// of its temporary file does not stop a copy that has begun.
-    pub(super) fn replace(self, target: &Path, is_contended: bool) -> io::Result<()> {
-        if target::rename(&self.0, target)? {
+    pub(super) fn replace(
+        self,
+        target: &Path,
+        method: Method,
+        is_contended: bool,
+        copy: fn(&Path, &Path) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if method == Method::Rename && target::rename(&self.0, target)? {
             return Ok(());
         }
         let turn = is_contended.then(|| OpenOptions::new().write(true).open(target)).transpose()?;
@@ -84,7 +91,7 @@ impl Partial {
         // The target cannot be renamed over, so copy. Meanwhile this is the only complete file, and
         // neither a signal nor an error may delete it.
         let path = self.release(target);
-        let written = target::overwrite(&path, target);
+        let written = copy(&path, target);
         forget(&path);
         written
     }

@@ -70,7 +70,7 @@ fn from_terminal(prompt: &str) -> Result<Passphrase, Failure> {
 }
 
 /// Names a file whose first line is the passphrase.
-const FILE_VARIABLE: &str = "QUORATE_PASSPHRASE_FILE";
+pub(crate) const FILE_VARIABLE: &str = "QUORATE_PASSPHRASE_FILE";
 /// The largest such file in bytes, so that a device without an end is refused.
 const MAX_FILE: usize = 1024 * 1024;
 

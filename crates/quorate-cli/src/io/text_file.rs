@@ -1,7 +1,7 @@
 //! Reads and writes the small text files that people pass around: cards, rosters, orders,
 //! memberships.
 
-use super::destination::STANDARD_STREAM;
+use super::destination::{STANDARD_STREAM, replaced_file};
 use crate::error::Failure;
 use quorate_client::file;
 use quorate_types::{
@@ -14,6 +14,7 @@ use rustix::{
     io::Errno,
 };
 use std::{
+    collections::BTreeMap,
     fs::{File, OpenOptions},
     io::{self, Read, Write},
     os::unix::fs::OpenOptionsExt,
@@ -59,7 +60,7 @@ pub(super) fn parse_armored<F: Format>(
     armor::read(title, text).map_err(|e| Failure::verification(format!("{}: {e}", path.display())))
 }
 
-/// Replaces a file that everybody may read, or writes to stdout for `-`.
+/// Replaces a file, or writes to stdout for `-`. Everybody may read a new file.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -67,7 +68,35 @@ pub(crate) fn write(path: &Path, text: &str) -> Result<(), Failure> {
     if path.as_os_str() == STANDARD_STREAM {
         return io::stdout().write_all(text.as_bytes()).map_err(|e| Failure::io("stdout", &e));
     }
-    file::replace(path, text.as_bytes(), 0o644).map_err(Failure::new)
+    file::replace_output(path, text.as_bytes(), 0o644).map_err(Failure::new)
+}
+
+/// Replaces the armoured parts of a file by their new versions in `text`. All else in it stays, such
+/// as a mail or parts of another kind.
+///
+/// # Errors
+/// Fails on an I/O error.
+pub(crate) fn update(path: &Path, text: &str) -> Result<(), Failure> {
+    match replaced_file(Some(path)) {
+        Some(_) => write(path, &spliced(&read(path)?, text)),
+        None => write(path, text),
+    }
+}
+
+/// Puts the n-th part of each title in `new` in the place of the n-th in `old`, or else at the end.
+fn spliced(old: &str, new: &str) -> String {
+    let (mut text, mut done) = (old.to_owned(), BTreeMap::new());
+    for part in armor::parts(new) {
+        let [begin, end] = ["BEGIN", "END"].map(|edge| format!("-----{edge} {}-----", part.title));
+        let earlier: &mut usize = done.entry(part.title).or_default();
+        let start = text.match_indices(&begin).nth(*earlier).map(|(at, _)| at);
+        match start.and_then(|at| Some(at..at + text[at..].find(&end)? + end.len())) {
+            Some(range) => text.replace_range(range, part.text),
+            None => text.extend([part.text, "\n"]),
+        }
+        *earlier += 1;
+    }
+    text
 }
 
 /// Writes a secret to a device, a FIFO, or a new file that only its owner can read.
@@ -102,5 +131,18 @@ pub(crate) fn lock_cursor(path: &Path) -> Result<File, Failure> {
             Err(Failure::new(format!("another process uses the cursor {}", path.display())))
         }
         Err(error) => Err(Failure::io(name.display(), &error.into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn update_keeps_what_is_around_the_parts() {
+        let order = |byte| armor::encode(Title::ORDER, &[byte]);
+        let card = armor::encode(Title::NODE, &[9]);
+        let file = |a, b| format!("-----BEGIN MAIL-----\n{}{card}and\n{}Bob", order(a), order(b));
+        assert_eq!(spliced(&file(1, 2), &(order(3) + &order(4))), file(3, 4));
     }
 }

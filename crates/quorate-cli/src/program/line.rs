@@ -4,6 +4,7 @@ use super::{
     cli::{self, Cli},
     elsewhere, examples, familiar, help,
     ineffective::ineffective,
+    overwrites::Files,
 };
 use crate::{commands::key::Key, context::Context, timing};
 use clap::{
@@ -33,6 +34,8 @@ pub(crate) struct CommandLine {
     pub(crate) cli: Cli,
     /// A warning for each option that has no effect.
     pub(crate) ineffective: Vec<String>,
+    /// The files that it reads and writes.
+    pub(super) files: Files,
 }
 
 impl CommandLine {
@@ -96,7 +99,7 @@ pub(super) fn parse(
             _ => {}
         }
     }
-    Ok(CommandLine { cli, ineffective })
+    Ok(CommandLine { cli, ineffective, files: Files::new(&matches) })
 }
 
 /// Describes a contradiction between `--suite` and a stated `--purpose`, if there is one.

@@ -4,7 +4,10 @@ pub mod target;
 
 pub use target::Target;
 
-use quorate_host::durable;
+use quorate_host::{
+    durable,
+    readers::{self, Method, create_for_state},
+};
 use quorate_types::text;
 use std::{
     fs::{self, File},
@@ -77,15 +80,42 @@ pub fn read_text(path: &Path, max: u64) -> Result<Zeroizing<String>, FileError> 
 /// Replaces a file atomically: writes a temporary file, syncs and renames it, and syncs the
 /// directory. A crash leaves the old or the new content. Among concurrent writers one wins.
 ///
-/// Symbolic links are followed, and a device or FIFO is written into. An existing file keeps its
-/// permissions unless `mode` is private. A file that cannot be renamed over is overwritten in
-/// place; if that fails halfway, the error names the complete copy.
+/// Symbolic links are followed, and a device or FIFO is written into. Unless `mode` is private, an
+/// existing file keeps its permissions and its ACL, and its owner and group as far as this user can
+/// set them; nobody else gains access. A file that cannot be renamed over is overwritten in place;
+/// if that fails halfway, the error names the complete copy.
 ///
 /// # Errors
 /// [`FileError`].
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
+    let create = |new: &Path, old: &Path| Ok((create_for_state(new, old, mode)?, Method::Rename));
+    // A secret must not inherit the wider permissions of the file that it is copied into.
+    let copy = if mode & 0o077 == 0 { target::overwrite } else { target::copy_into };
+    replace_with(path, bytes, create, copy)
+}
+
+/// Replaces a file that the user has named: it keeps all its readers, or stays as it is. `mode` is
+/// for a new file. Not a stable interface.
+///
+/// # Errors
+/// [`FileError`].
+#[doc(hidden)]
+pub fn replace_output(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
+    let create = |new: &Path, old: &Path| {
+        let file = durable::create(new, if old.exists() { readers::PRIVATE } else { mode })?;
+        readers::prepare(&file, old).map(|method| (file, method))
+    };
+    replace_with(path, bytes, create, target::copy_into)
+}
+
+fn replace_with(
+    path: &Path,
+    bytes: &[u8],
+    create: impl FnOnce(&Path, &Path) -> io::Result<(File, Method)>,
+    copy: fn(&Path, &Path) -> io::Result<()>,
+) -> Result<(), FileError> {
     let target = Target::from_path(path).map_err(FileError::at(path))?;
-    let Target::File { path, old } = target else {
+    let Target::File { path, .. } = target else {
         // A rename would replace the device or FIFO itself.
         let into = target::open_other(path);
         return into.and_then(|mut into| into.write_all(bytes)).map_err(FileError::at(path));
@@ -93,32 +123,20 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
     let path = path.as_path();
     // The temporary file is in the same folder, since a rename cannot cross file systems.
     let new = target::beside(path, ".", ".tmp");
-    // A secret must not inherit the wider permissions of the file that it replaces.
-    let old = old.filter(|_| mode & 0o077 != 0);
-    let renamed = write_synced(&new, bytes, mode, old.as_ref())
-        .and_then(|()| target::rename(&new, path))
+    let renamed = create(&new, path)
+        .and_then(|(mut file, method)| {
+            file.write_all(bytes)?;
+            // Without this sync, a power cut after the rename could leave an empty file.
+            file.sync_all()?;
+            Ok(method == Method::Rename && target::rename(&new, path)?)
+        })
         .inspect_err(|_| drop(fs::remove_file(&new)))
         .map_err(FileError::at(path))?;
     if !renamed {
-        target::overwrite(&new, path).map_err(FileError::at(path))?;
+        copy(&new, path).map_err(FileError::at(path))?;
     }
     // The rename is durable only once the directory is synced.
     durable::sync_name(path).map_err(FileError::at(path))
-}
-
-fn write_synced(
-    path: &Path,
-    bytes: &[u8],
-    mode: u32,
-    old: Option<&fs::Metadata>,
-) -> io::Result<()> {
-    let mut file = durable::create(path, mode)?;
-    if let Some(old) = old {
-        target::inherit(&file, old)?;
-    }
-    file.write_all(bytes)?;
-    // Without this sync, a power cut after the rename could leave an empty file.
-    file.sync_all()
 }
 
 /// Creates a directory that only its owner can enter.

@@ -9,7 +9,10 @@ use crate::{
     record::{MAX_RECORD, MAX_REVISION, Record},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_host::durable;
+use quorate_host::{
+    durable,
+    readers::{self, Kept},
+};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::{
@@ -122,6 +125,7 @@ impl Writer {
         })?;
         let (id, lines, hash) = (head.id.clone(), BufWriter::new(file), Sha256::new());
         let mut this = Self { path: path.to_owned(), draft, id, revision, lines, hash };
+        this.keep_readers()?;
         this.line(&Line::QuorateStoreV1 { head: head.clone(), revision })?;
         // A newer copy recognizes this draft by that line.
         this.lines.flush().map_err(|error| Error::io(path, &error))?;
@@ -137,6 +141,7 @@ impl Writer {
         let hash = self.hash.clone().finalize();
         let tag = tagger.map(|tagger| tagger.tag(HEAD, &hash)).unwrap_or_default();
         self.line(&Line::End(hex::encode([&hash[..], &tag].concat())))?;
+        self.keep_readers()?;
         let flushed = self.lines.flush().and_then(|()| self.lines.get_ref().sync_all());
         flushed.map_err(|error| Error::io(&self.path, &error))?;
         self.remove_older_drafts();
@@ -146,6 +151,16 @@ impl Writer {
             fs::rename(&self.draft, &self.path).and_then(|()| durable::sync_name(&self.path));
         // If a newer copy has removed this draft, the check says so.
         published.or_else(|error| check().and(Err(Error::io(&self.path, &error))))
+    }
+
+    /// Gives the draft the readers of the copy that it replaces. It is never copied into that file,
+    /// which may be the last good copy.
+    fn keep_readers(&self) -> Result<(), Error> {
+        match readers::inherit(self.lines.get_ref(), &self.path) {
+            Ok(Kept::All | Kept::Readers) => Ok(()),
+            Ok(Kept::Less) => Err(Error::io(&self.path, &readers::refusal())),
+            Err(error) => Err(Error::io(&self.path, &error)),
+        }
     }
 
     /// Makes the rename of an older copy fail, which may be stalled just after its last check.

@@ -60,7 +60,7 @@ impl CursorFile {
         if self.stored.as_ref() != Some(&cursor) || self.orders != orders {
             let uses = STANDARD.encode(cursor.to_bytes());
             let document = json!({ "scope": self.scope, "cursor": uses, "orders": orders });
-            file::replace(&self.path, format!("{document:#}\n").as_bytes(), 0o600)
+            file::replace_output(&self.path, format!("{document:#}\n").as_bytes(), 0o600)
                 .map_err(Failure::new)?;
             self.stored = Some(cursor);
             self.orders = orders;

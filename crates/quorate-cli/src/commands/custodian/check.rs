@@ -59,7 +59,7 @@ pub(super) fn run(args: &CustodianCheck) -> Result<Report, Failure> {
     let checked = working("checking your values", || custodian::check(&folder, &seed, now()))?;
     // Operators need the note of a failed check most of all.
     if let Some(out) = &args.out {
-        args.seed.write_note(out, &checked.check.note)?;
+        SeedSource::write_note(out, &checked.check.note)?;
     }
     let damaged = folder.inspect(now()).damaged;
     Ok(CheckReport { folder, checked, damaged, note: args.out.clone() }.report())

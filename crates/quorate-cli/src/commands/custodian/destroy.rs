@@ -36,7 +36,7 @@ pub(super) fn run(args: &CustodianDestroy) -> Result<DestroyReport, Failure> {
     let folder = open(&args.dir, args.fingerprint.as_ref())?;
     let last = if args.danger_last_backup { LastBackup::DangerDestroy } else { LastBackup::Keep };
     let destruction = custodian::destroy(&folder, &args.seed.read()?, last, now())?;
-    args.seed.write_note(&args.out, &destruction.note)?;
+    SeedSource::write_note(&args.out, &destruction.note)?;
     Ok(DestroyReport { destruction, note: args.out.clone() })
 }
 

@@ -4,6 +4,7 @@ use crate::{
     commands::backup::verify,
     error::Failure,
     io::{
+        destination::replaced_file,
         page::{read_seed, typed_lines},
         text_file,
     },
@@ -12,7 +13,6 @@ use clap::Args;
 use quorate_client::backup::{Expected, Folder, Note, Seed, SignedNote};
 use quorate_types::{Fingerprint, armor};
 use std::{
-    fs,
     io::IsTerminal,
     path::{Path, PathBuf},
 };
@@ -42,9 +42,10 @@ impl SeedSource {
     }
 
     /// Writes a note, unless that would replace the page by a slip.
-    pub(super) fn write_note(&self, path: &Path, note: &SignedNote) -> Result<(), Failure> {
-        let page = self.paper.as_ref().and_then(|page| fs::canonicalize(page).ok());
-        if page.is_some() && page == fs::canonicalize(path).ok() {
+    pub(super) fn write_note(path: &Path, note: &SignedNote) -> Result<(), Failure> {
+        // The content decides, since the seed may have come from there through a pipe.
+        let is_page = || read_seed(path).is_ok_and(|lines| Seed::from_paper(&lines).is_ok());
+        if replaced_file(Some(path)).is_some() && is_page() {
             return Err(Failure::usage(format!(
                 "{} is the page: name another --out",
                 path.display()

@@ -9,9 +9,10 @@ use crate::{
     context::Context,
     error::Failure,
     io::{
-        armored::{Sealed, unarmored},
-        destination::{Content, Destination, STANDARD_STREAM, is_same_file, stream_metadata},
-        jsonl::{self, Item, LineResult, SEALED, bytes_field},
+        armored::{Sealed, Surplus, unarmored_from},
+        destination::Content,
+        input::{Input, refuse_redirection},
+        jsonl::{self, Converted, Item, SEALED, bytes_field},
     },
     render,
 };
@@ -20,7 +21,6 @@ use quorate_client::{CiphertextError, Client, EncryptionContext, Error, Key, Pla
 use quorate_types::{Purpose, ciphertext::MAX_HEAD};
 use std::{
     collections::BTreeMap,
-    fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
 };
@@ -78,7 +78,7 @@ pub(crate) struct Encrypt {
 /// quorum.
 pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure> {
     let Encrypt { crypt: args, symmetric, armor, oaep: options, legal } = args;
-    refuse_same_file(args.path(), args.out.as_deref())?;
+    refuse_redirection(args.path(), args.out.as_deref())?;
     // JSON Lines are text, so a terminal can show them.
     if !args.jsonl {
         Sealed::must_fit(args.out.as_deref(), *armor)?;
@@ -104,17 +104,20 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
         if !args.context.is_empty() {
             return Err(Failure::usage("RSA-OAEP binds no context: omit it, or use --label"));
         }
-        let (key, input) = (check_key(&client, facts, None).await?, input(args.path())?);
+        let (key, input) = (
+            check_key(&client, facts, None).await?,
+            Input::open(args.path(), args.out.as_deref())?,
+        );
         return match args.jsonl {
-            true => oaep::encrypt_lines(&key, options, input, args.out.as_deref()).await,
-            false => oaep::encrypt(&key, options, input, args.out.as_deref(), *armor),
+            true => oaep::encrypt_lines(&key, options, input).await,
+            false => oaep::encrypt(&key, options, input, *armor),
         };
     }
     let key = check_before_sealing(&client, facts, &context).await?;
-    let input = input(args.path())?;
+    let input = Input::open(args.path(), args.out.as_deref())?;
     // With `--jsonl`, each line is a plaintext of its own.
     if args.jsonl {
-        let output = Destination::open(args.out.as_deref(), Content::Public)?;
+        let output = input.output(Content::Public)?;
         let seal = async |items: Vec<[Item; 1]>| {
             let plain: Vec<&[u8]> = items.iter().map(|[p]| &p[..]).collect();
             let (ciphertexts, report) = client.encrypt_batch(&key, &plain, &context).await?;
@@ -124,7 +127,7 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
         return jsonl::run(input, output, ["plaintext"], seal).await;
     }
     // Otherwise the whole input becomes one ciphertext, as a stream.
-    let output = Sealed::open(args.out.as_deref(), *armor)?;
+    let output = Sealed::new(input.output(Content::Public)?, *armor)?;
     let streamed = client.encrypt_stream(&key, input, output, &context).await?;
     warn(&client, &streamed.report);
     Ok(streamed.writer.keep()?)
@@ -157,13 +160,13 @@ pub(crate) struct Ciphertext {
 /// The exit code distinguishes a refusal, a missing quorum and a failed verification.
 pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure> {
     let crypt = &args.input.crypt;
-    refuse_same_file(crypt.path(), crypt.out.as_deref())?;
+    refuse_redirection(crypt.path(), crypt.out.as_deref())?;
     let context = context(&crypt.context)?;
     let client = cx.client().inspect_err(|_| args.warn_of_ignored_key())?;
     let client = args.legal.attach(client)?;
-    let mut input = input(crypt.path())?;
+    let mut input = Input::open(crypt.path(), crypt.out.as_deref())?;
     // Opened before any node is asked, so that a wrong path costs no use of the key.
-    let output = Destination::open(crypt.out.as_deref(), Content::Secret)?;
+    let output = input.output(Content::Secret)?;
     let start = if crypt.jsonl { Item::default() } else { oaep::read_start(&mut input)? };
     if let Some(key) = args.rsa_key(&client, &start).await? {
         let decryptor = Decryptor { client: &client, key, options: &args.oaep, context: &context };
@@ -176,20 +179,23 @@ pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure>
     if crypt.jsonl {
         let open = async |items: Vec<[Item; 1]>| {
             let opened = decrypt_batch(&client, &items, &context).await?;
-            Ok(opened
-                .into_iter()
-                .map(|plaintext| Ok(bytes_field("plaintext", &plaintext?)))
-                .collect())
+            let to_line = |result: Result<Plaintext, Error>| {
+                let plaintext = result?;
+                let fields = bytes_field("plaintext", &plaintext);
+                Ok(Converted { fields, plaintext: Some(plaintext) })
+            };
+            Ok(opened.into_iter().map(to_line).collect())
         };
         return jsonl::run(input, output, [SEALED], open).await;
     }
     let may_be_rsa = oaep::has_usual_size(&start);
-    let input = unarmored(io::Cursor::new(start).chain(input))?;
+    let origin = input.origin();
+    let input = unarmored_from(io::Cursor::new(start).chain(input), origin)?;
     let streamed = match client.decrypt_stream(input, output, &context).await {
         Err(error @ Error::Ciphertext(CiphertextError::NotQuorate)) if may_be_rsa => {
             return Err(Failure::from(error).advising(oaep::NAME_THE_KEY));
         }
-        streamed => streamed?,
+        streamed => streamed.map_err(Surplus::explain)?,
     };
     warn(&client, &streamed.report);
     // Only now is the last chunk verified. A truncated stream must not leave an output file.
@@ -269,7 +275,7 @@ impl Reencrypt {
 /// The exit code distinguishes a refusal, a missing quorum and a failed verification.
 pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Failure> {
     let from = context(&args.context)?;
-    refuse_same_file(args.path(), args.out.as_deref())?;
+    refuse_redirection(args.path(), args.out.as_deref())?;
     // The default keeps the context, so that a forgotten option does not unbind the data.
     let to = if args.to_context.is_empty() { from.clone() } else { context(&args.to_context)? };
     if !args.jsonl {
@@ -277,11 +283,11 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
     }
     let client = args.legal.attach(cx.client()?)?;
     let key = check_before_sealing(&client, client.key_facts(&args.key).await?, &to).await?;
-    let input = input(args.path())?;
+    let input = Input::open(args.path(), args.out.as_deref())?;
+    let (origin, output) = (input.origin(), input.output(Content::Public)?);
     let mut downgrades = Downgrades::new(&client, &key);
     // With `--jsonl`, each line is a ciphertext of its own.
     if args.jsonl {
-        let output = Destination::open(args.out.as_deref(), Content::Public)?;
         let work = async |items: Vec<[Item; 1]>| {
             for [ciphertext] in &items {
                 downgrades.check(ciphertext).await;
@@ -291,13 +297,14 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
         return jsonl::run(input, output, [SEALED], work).await;
     }
     // Otherwise the input is one ciphertext, binary or armoured.
-    let (mut input, mut head) = (unarmored(input)?, Vec::new());
+    let (mut input, mut head) = (unarmored_from(input, origin)?, Vec::new());
     let read = (&mut input).take(MAX_HEAD as u64).read_to_end(&mut head);
     downgrades.check(&head).await;
-    read.map_err(|error| Error::Io { what: "reading the ciphertext", error })?;
+    read.map_err(|error| Surplus::explain(Error::Io { what: "reading the ciphertext", error }))?;
     let input = io::Cursor::new(head).chain(input);
-    let output = Sealed::open(args.out.as_deref(), args.armor)?;
-    let streamed = client.reencrypt_stream(input, output, &from, &key, &to).await?;
+    let output = Sealed::new(output, args.armor)?;
+    let streamed = client.reencrypt_stream(input, output, &from, &key, &to).await;
+    let streamed = streamed.map_err(Surplus::explain)?;
     warn(&client, &streamed.report);
     Ok(streamed.writer.keep()?)
 }
@@ -309,23 +316,23 @@ async fn reencrypt_batch(
     items: &[[Item; 1]],
     from: &EncryptionContext,
     to: &EncryptionContext,
-) -> Result<Vec<LineResult>, Failure> {
+) -> Result<Vec<Result<Converted, Failure>>, Failure> {
     let opened = decrypt_batch(client, items, from).await?;
     let plain: Vec<&[u8]> = opened.iter().flatten().map(|p| &p[..]).collect();
     let (sealed, report) = client.encrypt_batch(key, &plain, to).await?;
     warn(client, &report);
     // `sealed` has entries for the successes only, so merge it back in the input's order.
     let mut sealed = sealed.into_iter();
-    let to_line = |result: &Result<Plaintext, Error>| match result {
-        Ok(_) => {
+    let to_line = |result: Result<Plaintext, Error>| match result {
+        Ok(plaintext) => {
             let sealed = sealed.next().ok_or_else(|| Failure::new("no ciphertext was made"))?;
-            Ok(bytes_field("ciphertext", &sealed))
+            Ok(Converted { fields: bytes_field("ciphertext", &sealed), plaintext: Some(plaintext) })
         }
         Err(error) => {
-            Err(Failure::with_code(error.exit_code(), error).diagnosed(error.diagnostic()))
+            Err(Failure::with_code(error.exit_code(), &error).diagnosed(error.diagnostic()))
         }
     };
-    Ok(opened.iter().map(to_line).collect())
+    Ok(opened.into_iter().map(to_line).collect())
 }
 
 async fn decrypt_batch(
@@ -369,35 +376,4 @@ pub(crate) fn context(pairs: &[String]) -> Result<EncryptionContext, Failure> {
         }
     }
     EncryptionContext::new(map).map_err(Failure::usage)
-}
-
-/// Refuses an input file that stdout is redirected to.
-fn refuse_same_file(input: Option<&Path>, out: Option<&Path>) -> Result<(), Failure> {
-    let is_stream = |path: &&Path| path.as_os_str() == STANDARD_STREAM;
-    let Some(input) = input.filter(|path| !is_stream(path)) else { return Ok(()) };
-    // `--out` may name the input, because it replaces the file only when the output is complete.
-    if out.is_some_and(|path| !is_stream(&path)) {
-        return Ok(());
-    }
-    let stdout = stream_metadata(io::stdout());
-    let (Ok(stdout), Ok(file)) = (stdout, input.metadata()) else { return Ok(()) };
-    if !is_same_file(&file, &stdout) {
-        return Ok(());
-    }
-    Err(Failure::usage(format!(
-        "{0} is the input and the output; after `>` the shell has emptied it already. Use --out \
-         {0} to replace it",
-        input.display()
-    )))
-}
-
-/// Opens a file, or stdin for `None` and `-`.
-pub(crate) fn input(path: Option<&Path>) -> Result<Box<dyn Read + Send>, Failure> {
-    match path.filter(|path| path.as_os_str() != STANDARD_STREAM) {
-        None => Ok(Box::new(io::stdin())),
-        Some(path) => {
-            let file = File::open(path).map_err(|e| Failure::io(path.display(), &e))?;
-            Ok(Box::new(file))
-        }
-    }
 }

@@ -1,12 +1,13 @@
 //! `quorate derive`: a secret from an input that no node sees.
 
-use super::crypt::{context, input, warn};
+use super::crypt::{context, warn};
 use crate::{
     commands::legal::Legal,
     context::Context,
     error::Failure,
     io::{
-        destination::{Content, Destination, is_terminal},
+        destination::{Content, is_terminal},
+        input::{Input, refuse_redirection},
         jsonl::{self, Item, bytes_field},
         output::Output as Form,
     },
@@ -79,6 +80,7 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
     if json && args.encoding == Some(Encoding::Raw) {
         return Err(Failure::usage("--output json takes --encoding hex or base64, not raw"));
     }
+    refuse_redirection(args.path(), args.out.as_deref())?;
     let context = context(&args.context)?;
     let version = args
         .key_version
@@ -87,9 +89,12 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
     let client = args.legal.attach(cx.client()?)?;
     // Each version derives other secrets, so a repeat after a rotation needs `--key-version`.
     let key = match version {
-        Some(version) => client.key_version(&args.key, version).await?,
-        None => client.key(&args.key).await?,
+        Some(version) => client.version_record(&args.key, version).await?,
+        None => client.key_record(&args.key).await?,
     };
+    let from = Input::open(args.path(), args.out.as_deref())?;
+    // Opened before any node is asked, so that a wrong path costs no use of the key.
+    let mut output = from.output(Content::Secret)?;
     // With `--jsonl`, each line gives one secret.
     if args.jsonl {
         let derive = async |items: Vec<[Item; 1]>| {
@@ -98,12 +103,10 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
             warn(&client, &report);
             Ok(derived.iter().map(|s| Ok(bytes_field("secret", s.expose()))).collect())
         };
-        let output = Destination::open(args.out.as_deref(), Content::Secret)?;
-        let from = input(args.path())?;
         return jsonl::run(from, output, ["input"], derive).await;
     }
     // Otherwise the whole input gives a single secret.
-    let input = read_all(args)?;
+    let input = read_all(from)?;
     let (derived, report) = client.derive_with_report(&key, &[&input[..]], &context).await?;
     let [secret] = &derived[..] else { return Err(Failure::new("the input has no result")) };
     warn(&client, &report);
@@ -113,16 +116,14 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
         args.encoding.unwrap_or(if json || terminal { Encoding::Hex } else { Encoding::Raw });
     let written =
         if json { document(&key, secret, encoding, &report) } else { encoded(secret, encoding) };
-    let mut output = Destination::open(args.out.as_deref(), Content::Secret)?;
     output.write_all(&written).map_err(|e| Failure::io("output", &e))?;
     Ok(output.keep()?)
 }
 
 /// Reads the whole input, up to the limit of a request.
-fn read_all(args: &Derive) -> Result<Zeroizing<Vec<u8>>, Failure> {
+fn read_all(from: Input) -> Result<Zeroizing<Vec<u8>>, Failure> {
     // Allocated once, so that growth leaves no copy of the input in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_DERIVE_INPUT + 1));
-    let from = input(args.path())?;
     let most = u64::try_from(MAX_DERIVE_INPUT).unwrap_or(u64::MAX);
     // One extra byte distinguishes an input at the limit from a longer one.
     from.take(most + 1).read_to_end(&mut bytes).map_err(|e| Failure::io("input", &e))?;

@@ -6,6 +6,7 @@ use crate::{
     error::Failure,
     io::{
         destination::{Content, Destination},
+        input::Input,
         jsonl::{self, Item, bytes_field},
     },
 };
@@ -16,10 +17,7 @@ use quorate_client::{
     rsa::{Oaep, OaepHash},
 };
 use quorate_types::{KeyVersion, armor::Title, text};
-use std::{
-    io::{Read, Write},
-    path::Path,
-};
+use std::io::{Read, Write};
 use zeroize::Zeroizing;
 
 /// The most bytes of input that are read: enough for the longest ciphertext as base64 in UTF-16.
@@ -83,29 +81,28 @@ pub(super) fn require_key(key: &Key) -> Result<(), Failure> {
 pub(super) fn encrypt(
     key: &Key,
     options: &OaepOptions,
-    mut input: impl Read,
-    out: Option<&Path>,
+    mut input: Input,
     as_base64: bool,
 ) -> Result<(), Failure> {
     let mut ciphertext = encrypt_message(key, &options.padding(), &read_start(&mut input)?)?;
     if as_base64 {
         ciphertext = (STANDARD.encode(ciphertext) + "\n").into_bytes();
     }
-    write(Destination::open(out, Content::Public)?, &ciphertext)
+    write(input.output(Content::Public)?, &ciphertext)
 }
 
 pub(super) async fn encrypt_lines(
     key: &Key,
     options: &OaepOptions,
-    input: impl Read,
-    out: Option<&Path>,
+    input: Input,
 ) -> Result<(), Failure> {
     let padding = options.padding();
     let line = |[message]: &[Item; 1]| {
         Ok(bytes_field("ciphertext", &encrypt_message(key, &padding, message)?))
     };
     let work = async |items: Vec<[Item; 1]>| Ok(items.iter().map(line).collect());
-    jsonl::run(input, Destination::open(out, Content::Public)?, ["plaintext"], work).await
+    let output = input.output(Content::Public)?;
+    jsonl::run(input, output, ["plaintext"], work).await
 }
 
 fn encrypt_message(key: &Key, padding: &Oaep, message: &[u8]) -> Result<Vec<u8>, Failure> {
@@ -150,7 +147,7 @@ impl Decryptor<'_> {
     }
 
     /// Decrypts JSON Lines, with a request for each.
-    pub(super) async fn lines(&self, input: impl Read, output: Destination) -> Result<(), Failure> {
+    pub(super) async fn lines(&self, input: Input, output: Destination) -> Result<(), Failure> {
         let work = async |items: Vec<[Item; 1]>| {
             let mut results = Vec::with_capacity(items.len());
             for [ciphertext] in &items {
@@ -184,10 +181,10 @@ pub(super) async fn find_key(
     name: &str,
     version: Option<u32>,
 ) -> Result<Key, Failure> {
-    let Some(version) = version else { return Ok(client.key(name).await?) };
+    let Some(version) = version else { return Ok(client.key_record(name).await?) };
     let version =
         KeyVersion::new(version).ok_or_else(|| Failure::usage("--key-version begins at 1"))?;
-    Ok(client.key_version(name, version).await?)
+    Ok(client.version_record(name, version).await?)
 }
 
 /// Reads as much as a message or a ciphertext can have, into a buffer that never moves.
@@ -211,6 +208,10 @@ pub(super) fn has_usual_size(file: &[u8]) -> bool {
 fn with_size(file: &[u8], sizes: &[usize]) -> Option<Vec<u8>> {
     if sizes.contains(&file.len()) {
         return Some(file.to_vec());
+    }
+    // The input goes on, perhaps with a second ciphertext.
+    if file.len() >= MAX_INPUT {
+        return None;
     }
     let digits: String = text::decode(file).ok()?.split_whitespace().collect();
     STANDARD.decode(digits).ok().filter(|bytes| sizes.contains(&bytes.len()))

@@ -70,7 +70,7 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<Report, Failu
     for (file, mut order) in files.iter().zip(orders) {
         let (is_new, papers) = (ordering.sign_order(&mut order)?, Papers::Orders(vec![order]));
         if is_new {
-            ordering::write(file, &papers)?;
+            ordering::rewrite(file, &papers)?;
             newly += 1;
         }
         ready += usize::from(papers.signers(&review.cluster).0.len() >= needed);

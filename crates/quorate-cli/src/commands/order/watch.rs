@@ -131,7 +131,7 @@ impl<'a> Told<'a> {
         }
         let Some((path, _)) = &self.file else { return Ok(()) };
         let text = json!([self.since.0, self.states]).to_string();
-        file::replace(path, text.as_bytes(), 0o600).map_err(Failure::new)
+        file::replace_output(path, text.as_bytes(), 0o600).map_err(Failure::new)
     }
 }
 

@@ -4,7 +4,8 @@ use super::{Sign, SignFormat, Signer, encoding::digest, read_failure, warn_of_su
 use crate::{
     error::Failure,
     io::{
-        destination::{Content, Destination},
+        destination::Content,
+        input,
         jsonl::{self, Item, bytes_field},
         output::joined,
     },
@@ -98,12 +99,8 @@ pub(super) async fn sign_file(
     write(args, format!("{document:#}\n").as_bytes())
 }
 
-pub(super) async fn sign_lines(
-    mut signer: Signer<'_>,
-    from: impl Read,
-    args: &Sign,
-) -> Result<(), Failure> {
-    let output = Destination::open(args.out.as_deref(), Content::Public)?;
+pub(super) async fn sign_lines(mut signer: Signer<'_>, from: input::Input) -> Result<(), Failure> {
+    let output = from.output(Content::Public)?;
     let ended = jsonl::run(from, output, ["message"], async |items: Vec<[Item; 1]>| {
         let data = items.iter().map(|[message]| Data::read(&message[..]));
         let signatures = signer.sign_ecdsa(&data.collect::<Result<Vec<_>, _>>()?).await?;

@@ -2,9 +2,10 @@
 
 use super::warn_of_suspects;
 use crate::{
-    commands::data::crypt::{context, input},
+    commands::data::crypt::context,
     context::Context,
     error::Failure,
+    io::input::Input,
     io::output::Report,
     time::{now, seconds},
 };
@@ -53,7 +54,7 @@ pub(crate) async fn run(cx: &Context, args: &Jwt) -> Result<Report, Failure> {
 
 fn read_claims(args: &Jwt) -> Result<String, Failure> {
     let mut bytes = Vec::new();
-    let mut reader = input(args.claims.as_deref())?.take(MAX_SIGN_MESSAGE as u64 + 1);
+    let mut reader = Input::open(args.claims.as_deref(), None)?.take(MAX_SIGN_MESSAGE as u64 + 1);
     reader.read_to_end(&mut bytes).map_err(|e| Failure::io("input", &e))?;
     if bytes.len() > MAX_SIGN_MESSAGE {
         return Err(Failure::usage(format!("a token has at most {MAX_SIGN_MESSAGE} bytes")));

@@ -8,7 +8,8 @@ use super::{
 use crate::{
     error::Failure,
     io::{
-        destination::{Content, Destination},
+        destination::Content,
+        input::Input,
         jsonl::{self, Item, bytes_field},
         output::joined,
     },
@@ -125,7 +126,7 @@ impl RsaOptions {
 
 pub(super) async fn sign(
     mut signer: Signer<'_>,
-    from: impl Read,
+    from: Input,
     args: &Sign,
     as_json: bool,
 ) -> Result<(), Failure> {
@@ -171,8 +172,8 @@ pub(super) async fn sign(
     write(args, format!("{document:#}\n").as_bytes())
 }
 
-async fn sign_lines(mut signer: Signer<'_>, from: impl Read, args: &Sign) -> Result<(), Failure> {
-    let output = Destination::open(args.out.as_deref(), Content::Public)?;
+async fn sign_lines(mut signer: Signer<'_>, from: Input, args: &Sign) -> Result<(), Failure> {
+    let output = from.output(Content::Public)?;
     let ended = jsonl::run(from, output, ["message"], async |items: Vec<[Item; 1]>| {
         let messages = items.iter().map(|[message]| args.rsa.read(&message[..]));
         let signatures = signer.sign_rsa(&messages.collect::<Result<Vec<_>, _>>()?).await?;

@@ -7,11 +7,11 @@ use super::{
     rsa::RsaOptions,
 };
 use crate::{
-    commands::data::crypt::input,
     context::Context,
     error::{Failure, code},
     io::{
-        destination::{Content, Destination},
+        destination::Content,
+        input::Input,
         jsonl::{self, Item, LineResult},
         output::{Render, Report},
     },
@@ -109,13 +109,13 @@ async fn refuse_retired(client: &Client, key: &Key) -> Result<(), Failure> {
 }
 
 async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
-    let from = input(args.message.path())?;
+    let from = Input::open(args.message.path(), None)?;
     // clap allows `--signature` to be absent only with `--jsonl`.
     let Some(signature) = &args.signature else {
         let verify = async |items: Vec<[Item; 2]>| {
             Ok(items.iter().map(|i| verify_line(key, args, i)).collect())
         };
-        let output = Destination::open(None, Content::Public)?;
+        let output = from.output(Content::Public)?;
         return jsonl::run(from, output, ["message", "signature"], verify).await.map(|()| None);
     };
     let file = read(signature)?;
@@ -260,7 +260,7 @@ fn verify_line(key: &Key, args: &Verify, [message, signature]: &[Item; 2]) -> Li
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     // One byte beyond the limit distinguishes an oversized file from one that just fits.
-    input(Some(path))?
+    Input::open(Some(path), None)?
         .take(MAX_SIGNATURE_FILE + 1)
         .read_to_end(&mut bytes)
         .map_err(|e| Failure::io(path.display(), &e))?;

@@ -12,11 +12,12 @@ pub use revocation::CaRevoke;
 
 use super::warn_of_suspects;
 use crate::{
-    commands::data::crypt::{context, input},
+    commands::data::crypt::context,
     context::Context,
     error::Failure,
     io::{
         destination::{Content, Destination, protect_input, replaced_file},
+        input::Input,
         output::{Output, Render, Report, joined},
     },
 };
@@ -225,12 +226,13 @@ pub struct CaIssue {
 }
 
 async fn issue(cx: &Context, args: &CaIssue) -> Result<(), Failure> {
+    let out = args.signing.out.as_deref();
     for input in [Some(args.issuer.as_path()), args.request.as_deref()] {
-        protect_input(input, args.signing.out.as_deref())?;
+        protect_input(input, out)?;
     }
     // Read both files first, so that bad input fails before the cluster is contacted.
-    let authority = read(Some(&args.issuer), MAX_BUNDLE, Authority::parse)?;
-    let request = read(args.request.as_deref(), MAX_FILE, Request::parse)?;
+    let authority = read_protected(Some(&args.issuer), out, MAX_BUNDLE, Authority::parse)?;
+    let request = read_protected(args.request.as_deref(), out, MAX_FILE, Request::parse)?;
     let mut profile = profile(&args.holder)?;
     // An intermediate authority has a default lifetime of its own.
     let usual_days =
@@ -266,10 +268,20 @@ fn read<T>(
     limit: usize,
     parse: impl Fn(&[u8]) -> Result<T, Error>,
 ) -> Result<T, Failure> {
+    read_protected(path, None, limit, parse)
+}
+
+/// Reads a file, and fails if `out` would replace it. That includes a pipe from `out`.
+fn read_protected<T>(
+    path: Option<&Path>,
+    out: Option<&Path>,
+    limit: usize,
+    parse: impl Fn(&[u8]) -> Result<T, Error>,
+) -> Result<T, Failure> {
     let name = path.unwrap_or(Path::new("stdin")).display();
     let mut file = Vec::new();
     // One extra byte lets the parser report a file that is too long.
-    let mut reader = input(path)?.take(limit as u64 + 1);
+    let mut reader = Input::open(path, out)?.protected().take(limit as u64 + 1);
     reader.read_to_end(&mut file).map_err(|e| Failure::io(&name, &e))?;
     parse(&file).map_err(|error| Failure::new(format!("{name}: {error}")))
 }

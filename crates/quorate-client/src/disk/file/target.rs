@@ -89,6 +89,19 @@ pub fn rename(new: &Path, old: &Path) -> io::Result<bool> {
 /// The error of a system call. If the old content is lost by then, the new file stays, and the
 /// error names it.
 pub fn overwrite(new: &Path, old: &Path) -> io::Result<()> {
+    // Set the permissions before the content, so that a secret is never exposed.
+    let into = OpenOptions::new().write(true).open(old);
+    into.and_then(|into| inherit(&into, &fs::metadata(new)?))
+        .inspect_err(|_| drop(fs::remove_file(new)))?;
+    copy_into(new, old)
+}
+
+/// Does [`overwrite`], but leaves the owner and permissions of `old`. Not a stable interface.
+///
+/// # Errors
+/// As [`overwrite`].
+#[doc(hidden)]
+pub fn copy_into(new: &Path, old: &Path) -> io::Result<()> {
     let (mut from, mut into) =
         prepare_overwrite(new, old).inspect_err(|_| drop(fs::remove_file(new)))?;
     // From here to the sync, a crash leaves `old` incomplete. `new` is removed only afterwards.
@@ -106,8 +119,6 @@ pub fn overwrite(new: &Path, old: &Path) -> io::Result<()> {
 fn prepare_overwrite(new: &Path, old: &Path) -> io::Result<(File, File)> {
     let from = File::open(new)?;
     let into = OpenOptions::new().write(true).open(old)?;
-    // Set the permissions before the content, so that a secret is never exposed.
-    inherit(&into, &from.metadata()?)?;
     // During the copy only the new file is complete, so it must survive a crash.
     durable::sync_name(new)?;
     Ok((from, into))
@@ -158,17 +169,24 @@ fn has_other_names(_path: &Path) -> bool {
     false
 }
 
-/// Gives a file the owner and the permissions in `old`.
+/// Gives a file the owner, the group and the mode in `old`. Metadata contains no ACL, so this copies
+/// none; [`replace`](super::replace) does.
 ///
 /// # Errors
-/// Fails if the permissions cannot be set.
+/// Fails if the mode cannot be set, or would let another group read.
 #[cfg(unix)]
 pub fn inherit(file: &File, old: &Metadata) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, fchown};
     let current = file.metadata()?;
-    if (current.uid(), current.gid()) != (old.uid(), old.gid()) {
+    if current.gid() != old.gid()
+        && fchown(file, None, Some(old.gid())).is_err()
+        && old.mode() & 0o044 == 0o040
+    {
+        return Err(quorate_host::readers::refusal());
+    }
+    if current.uid() != old.uid() {
         // Only root can give files away. For other users the file stays theirs.
-        let _ = fchown(file, Some(old.uid()), Some(old.gid()));
+        let _ = fchown(file, Some(old.uid()), None);
     }
     if current.mode() == old.mode() {
         return Ok(()); // even a `chmod` without effect fails on another user's file

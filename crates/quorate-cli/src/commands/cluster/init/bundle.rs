@@ -113,7 +113,7 @@ pub(crate) fn sign(cx: &Context, file: &Path, yes: bool) -> Result<SignedBundle,
     }
     // Rebuilt so that the home and the count include the new signature.
     let cluster = Cluster::from_genesis(&bundle.rosters.0).map_err(|e| bad(&e))?;
-    text_file::write(file, &bundle.to_text())?;
+    text_file::update(file, &bundle.to_text())?;
     if !is_home {
         complete(&dir, &cluster, None)?;
     }
