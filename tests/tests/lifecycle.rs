@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod sdk;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_tests::{Cluster, eventually, ok};
 use quorate_types::{Format, version_deletion::VersionReceipt};

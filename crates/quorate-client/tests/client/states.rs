@@ -218,3 +218,20 @@ async fn keeping_outranks_deleting_at_one_revision() {
         assert_eq!(client.key_state("demo").await.unwrap().state.deletion, deletion);
     }
 }
+
+#[tokio::test]
+async fn no_coordinator_hides_a_seen_deletion() {
+    let (fake, client, coordinator) = client();
+    let encrypt = async || client.key("demo").await.unwrap().encrypt(b"x", &Default::default());
+    let deletion = deleted(&fake, "demo", 2, &[], Some(NOW.plus(Millis::DAY)));
+    let mut forged = Signed::unsigned(state(&fake, "demo", 3, &[]).0.body);
+    forged.sign(&key(102), Label::SIG_ORDER, fake.cluster.fingerprint());
+    // It shows the deletion, then nothing, an older state, and a forged cancellation.
+    let older = state(&fake, "demo", 1, &[]);
+    for orders in [vec![deletion], vec![], vec![older], vec![SignedOrder(forged)]] {
+        shows(&coordinator, orders);
+        assert_eq!(encrypt().await.unwrap_err().code(), "pending_deletion");
+    }
+    shows(&coordinator, [state(&fake, "demo", 3, &[])]);
+    encrypt().await.unwrap();
+}
