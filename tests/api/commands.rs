@@ -20,13 +20,19 @@ pub(crate) fn run(folder: &Path, words: &[&str]) -> Result<String, String> {
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
-/// Returns a line for the command, for each of its options, and for those of all commands below it.
-pub(crate) fn list(command: &str, run: Run<'_>) -> Lines {
+/// Returns a command and all commands below it, each with its help.
+pub(crate) fn helps(command: &str, run: Run<'_>) -> Vec<(String, String)> {
     let help = help(command, run).unwrap_or_else(|error| panic!("{command} --help: {error}"));
-    let mut lines = Lines::from([command.to_owned()]);
-    lines.extend(options(&help).map(|option| format!("{command} --{option}")));
-    for name in subcommands(&help) {
-        lines.extend(list(&format!("{command} {name}"), run));
+    let below = subcommands(&help).flat_map(|name| helps(&format!("{command} {name}"), run));
+    below.chain([(command.to_owned(), help.clone())]).collect()
+}
+
+/// Returns a line for each command, and for each of its options.
+pub(crate) fn list(helps: &[(String, String)]) -> Lines {
+    let mut lines = Lines::new();
+    for (command, help) in helps {
+        lines.insert(command.clone());
+        lines.extend(options(help).map(|option| format!("{command} --{option}")));
     }
     lines
 }

@@ -26,6 +26,20 @@ pub(crate) fn breaks(released: &Lines, today: &Lines) -> Vec<String> {
     released.difference(today).filter_map(judge).collect()
 }
 
+/// Like [`breaks`], for lines that begin with the name of a private item. A fact may move to a new
+/// item, unless the old one has gained another fact, which may stand in its place.
+pub(crate) fn changes(released: &Lines, today: &Lines) -> Vec<String> {
+    let owners: BTreeSet<_> = released.iter().filter_map(|line| line.split(' ').next()).collect();
+    let (changed, moved): (Vec<_>, Vec<_>) = (today.difference(released))
+        .filter_map(|line| line.split_once(' '))
+        .partition(|(owner, _)| owners.contains(owner));
+    let has_moved = |(owner, fact): (&str, &str)| {
+        moved.iter().any(|(_, new)| *new == fact) && changed.iter().all(|(old, _)| *old != owner)
+    };
+    let stayed = released.iter().filter(|line| !line.split_once(' ').is_some_and(has_moved));
+    breaks(&stayed.cloned().collect(), today)
+}
+
 /// Returns each type that a release would freeze.
 pub(crate) fn new_closed_types(released: &Lines, today: &Listing) -> Vec<String> {
     let frozen: BTreeMap<_, _> = released.iter().filter_map(|line| members(line)).collect();

@@ -222,7 +222,7 @@ fn refused_commands_and_options_are_found() {
         };
         Ok(help.to_owned())
     };
-    let today = commands::list("q", &program);
+    let today = commands::list(&commands::helps("q", &program));
     assert_eq!(Vec::from_iter(&today), ["q", "q key", "q key --file", "q key --in"]);
     let released =
         ["q argument", "q key --hidden", "q key --in", "q key --out", "q old", "q secret"];

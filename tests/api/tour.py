@@ -1,4 +1,6 @@
-"""Holds exit codes and JSON fields to released/answers.txt. Usage: python3 tests/api/tour.py BINDIR
+"""Holds exit codes, JSON fields and their words to released/answers.txt.
+
+Usage: python3 tests/api/tour.py BINDIR
 
 See "Released interfaces" in CONTRIBUTING.md.
 """
@@ -21,6 +23,8 @@ NODES = 5
 # Seconds for a start or a command, also on a loaded machine.
 PATIENCE = 180
 TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}
+# The values of enumerations, as the sources spell them.
+WORDS = set(re.findall(r'"(.+?)"', (HERE / "released/values.txt").read_text().lower()))
 
 
 class Tour:
@@ -49,6 +53,9 @@ class Tour:
 
     def step(self, label: str, line: str) -> None:
         home, arguments = line.split(maxsplit=1)
+        if home == ">":
+            Path(label).write_text(arguments)
+            return
         if home == "both":
             self.step(label, f"operator-1 {arguments}")
             self.step(f"{label}/approve", f"operator-2 order approve {{{label}.order}} --yes")
@@ -57,7 +64,12 @@ class Tour:
         self.answers[label], self.errors[label] = list(documents(result.stdout)), result.stderr
         self.facts.add(f"{label} exits {result.returncode}")
         for document in self.answers[label]:
-            self.facts.update(f"{label} {fact}" for fact in shape("$", document))
+            # Which events one node's log has depends on who has served.
+            facts = (fact for fact in shape("$", document) if label != "tail" or " = " not in fact)
+            self.facts.update(f"{label} {fact}" for fact in facts)
+        for text in result.stderr.splitlines():
+            if text.startswith('{"error":'):
+                self.facts.update(f"{label} {fact}" for fact in shape("stderr", json.loads(text)))
 
     def field(self, reference: re.Match[str]) -> str:
         label, name = reference.groups()
@@ -87,11 +99,13 @@ def documents(text: str) -> Iterator[Any]:
 
 
 def shape(path: str, value: Any) -> Iterator[str]:
-    """Yields each field's path, and also its type unless it is null."""
+    """Yields each field's path, its type unless it is null, and its value if an enumeration has it."""
     yield path
     if value is not None:
         yield f"{path} {TYPES[type(value)]}"
-    if isinstance(value, dict):
+    if isinstance(value, str) and value.lower() in WORDS and not path.endswith(".argv[]"):
+        yield f'{path} = "{value}"'
+    elif isinstance(value, dict):
         for name, part in value.items():
             yield from shape(f"{path}.{name}", part)
     elif isinstance(value, list):
@@ -109,6 +123,16 @@ def travel(programs: Path) -> Tour:
     return tour
 
 
+def test_other_word_for_a_case_is_found(released: set[str]) -> None:
+    """Both 0.1.2 and 0.1.3 have `sets` and `ends`, but for the end of a rule 0.1.2 says `sets`."""
+
+    def facts(change: str) -> set[str]:
+        return {f"end-rule {fact}" for fact in shape("$", {"changes": [{"change": change}]})}
+
+    if (facts("ends") - facts("sets")) & released != {'end-rule $.changes[].change = "ends"'}:
+        sys.exit("the listing would not notice another word for the end of a rule")
+
+
 def main() -> None:
     programs = Path(sys.argv[1]).resolve()
     released = set(LISTING.read_text().splitlines())
@@ -122,7 +146,8 @@ def main() -> None:
         facts = released | (tour.facts & travel(programs).facts)
         implied = {fact.rpartition(" ")[0] for fact in facts}
         LISTING.write_text("".join(f"{fact}\n" for fact in sorted(facts - implied)))
-    print(f"{len(tour.answers)} commands keep {len(released)} released exit codes and fields")
+    test_other_word_for_a_case_is_found(set(LISTING.read_text().splitlines()))
+    print(f"{len(tour.answers)} commands keep {len(released)} released exit codes, fields and words")
 
 
 if __name__ == "__main__":

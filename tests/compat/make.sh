@@ -236,6 +236,38 @@ destroyed() { q operator-1 --output json key list | grep '"destroyed"' >>log; }
 for _ in $(seq 100); do destroyed && break || sleep 0.1; done
 destroyed
 
+# A grant that a quick rollback can restore, vetoes of each kind, what waits after them, and a backup's signed copy.
+# This follows the end of the fork, which would wait for any key's cooling-off.
+if "$bin/quorate" plan --schema 2>/dev/null | grep quick_rollback >/dev/null; then
+  {
+    echo '[clients]'
+    grep -E '^(laptop|client) = "[0-9a-f]{64}"' all.toml
+    printf '%s\n' '[keys.undone]' 'threshold = 2' 'clients = ["client", "laptop"]' 'cooling_off = "48h"' 'quick_rollback = "1s"'
+  } >undone.toml
+  operator apply undone.toml --yes
+  encrypt undone undone
+  operator key ungrant undone --client client
+
+  # Prints the ID of an order that has to wait.
+  waits() { { q operator-1 "$@" 2>&1 || [ $? = 8 ]; } | tee -a log | sed -n 's/.*order \([0-9a-f]\{8\}\) (.*waits until.*/\1/p' | tail -n 1 | grep .; }
+  create guarded --client laptop
+  encrypt guarded guarded
+  operator cooling-off set 48h --key guarded
+  operator key grant guarded --client client --order-out made/vetoed.order
+  waits order submit made/vetoed.order >made/vetoed.id
+  operator order veto "$(cat made/vetoed.id)" --reason unasked
+  operator key grant guarded --group staff --order-out made/swept.order
+  waits order submit made/swept.order >made/swept.id
+  operator order veto --all --reason sweep
+  operator order veto --end
+  waits key grant guarded --client auditor >made/waiting.id
+  operator cooling-off set 1h --key guarded || [ $? = 8 ]
+
+  for land in JP DE BR; do "$bin/quorate" custodian keygen --name "${land,,}" --jurisdiction $land --out $land.card >>log 2>&1; done
+  operator backup start --custodian JP.card DE.card BR.card --threshold 2 --key ids
+  operator backup fetch made/backup
+fi
+
 # The owner's rule, which the command pins in the home. Only the key `renewed` is under it.
 if has_renewals; then operator cluster owner --own 1,2; operator cluster owner; fi
 

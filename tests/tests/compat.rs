@@ -32,6 +32,8 @@ const WITH_FEED: &str = "0.1.2";
 const WITH_RENEWALS: &str = "97c53de";
 /// The release 0.1.2, with plans, keys of RSA-OAEP and gateways' stores.
 const WITH_PLANS: &str = "0aeb894";
+/// The release 0.1.3, with quick rollbacks, decisions in the logs, and signed copies of backups.
+const WITH_ROLLBACKS: &str = "8e029a8";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -384,6 +386,55 @@ fn stored_plans_and_gateway_stores_hold() {
     ok(gateway(&cluster, &restore).output().unwrap());
     for store in ["store", "restored"] {
         secret_has_both_versions(&cluster, store);
+    }
+}
+
+#[test]
+fn stored_vetoes_waits_and_rollbacks_hold() {
+    // The vetoed and the waiting orders have not expired.
+    let mut cluster = Cluster::of(4).open_pack(WITH_ROLLBACKS, DAY / 2);
+    for name in ["files-v1", "files-v2-moved", "vault", "lasting", "shop"] {
+        opens(&cluster, name);
+    }
+    assert_has(
+        &text(cluster.operator(&["backup", "verify", &path(&cluster, "backup")])),
+        "verified",
+    );
+
+    // One order has a veto of its own. The other fell to a veto of everything, which has ended.
+    for (file, why) in
+        [("vetoed.order", "is vetoed; operator-1: unasked"), ("swept.order", "is vetoed")]
+    {
+        assert_has(&stderr(&cluster.operator(&["order", "submit", &path(&cluster, file)])), why);
+    }
+    let grant = String::from_utf8(made(&cluster, "waiting.id")).expect("text");
+    let assert_fates = |fate: &str| {
+        let feed = text(cluster.operator(&["order", "list", "--key", "guarded"]));
+        let decisions = [(grant.trim(), fate), ("guarded: 1 h", fate), ("VETO of all", "(ended)")];
+        for (what, fate) in decisions {
+            assert!(feed.lines().any(|line| line.contains(what) && line.ends_with(fate)), "{feed}");
+        }
+    };
+    assert_fates("(waits)");
+
+    // Only the grants that the nodes remember let this order pass in a second, and not in two days.
+    is_refused(&cluster, "undone", "grant");
+    let restored = cluster.operator(&["key", "grant", "undone", "--client", "client"]);
+    assert!(matches!(restored.status.code(), Some(0 | 8)), "{}", stderr(&restored));
+    eventually("the grant is back", || decrypt(&cluster, "undone").status.success());
+
+    // The stored end does not shut out its author's next veto.
+    ok(cluster.operator(&["order", "veto", "--all"]));
+    assert_fates("(vetoed)");
+    is_refused(&cluster, "guarded", "grant");
+
+    // Without a cluster, only the log on a disk has the text of these decisions.
+    cluster.stop_coordinator();
+    (1..=4).for_each(|node| cluster.kill(node));
+    let disk = cluster.home("node-1");
+    let logged = text(cluster.operator(&["order", "list", "--from", disk.to_str().unwrap()]));
+    for decision in ["freeze key files", "COOLING-OFF of key guarded: 2 d", "END OF A VETO"] {
+        assert_has(&logged, decision);
     }
 }
 

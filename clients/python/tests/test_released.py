@@ -1,10 +1,11 @@
-"""The package keeps its released names, parameters and base classes."""
+"""The package keeps its released names, parameters, defaults, constants and base classes."""
 
 import importlib
 import inspect
 import os
 import pkgutil
 from collections.abc import Iterator
+from enum import Enum
 from pathlib import Path
 from typing import Any
 
@@ -31,8 +32,21 @@ def facts(path: str, item: Any) -> Iterator[str]:
                 yield f"{path} takes {parameter.name}"
             elif parameter.name not in required:
                 yield f"{path} takes {parameter.name} at {position}"
+            if is_plain(parameter.default):
+                yield f"{path} {parameter.name} defaults to {parameter.default!r}"
     else:
         yield path
+        # A member of an enumeration is used by its name.
+        is_constant = item is not None and is_plain(item) and not isinstance(item, Enum)
+        if is_constant and not path.endswith("__version__"):
+            yield f"{path} = {item!r}"
+
+
+def is_plain(value: Any) -> bool:
+    """Returns whether a value prints the same in every process."""
+    if isinstance(value, tuple | list):
+        return all(map(is_plain, value))
+    return value is None or isinstance(value, int | float | str | bytes | Enum)
 
 
 def is_ours(item: Any) -> bool:
@@ -68,5 +82,11 @@ def test_only_compatible_signatures_keep_their_facts() -> None:
         lambda key, version=0, *, claims: None,
         lambda *, key, version=0: None,
         lambda key: None,
+        lambda key, version=1: None,
+        lambda key, version=None: None,
     ):
         assert not released <= set(facts("f", broken))
+
+
+def test_changed_constants_lose_their_facts() -> None:
+    assert set(facts("LIMIT", 64)) - set(facts("LIMIT", 32)) == {"LIMIT = 64"}
