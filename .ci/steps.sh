@@ -6,13 +6,28 @@ export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 PYTHONDONTWRITEBYTECODE=1
 export QUORATE_NO_SKIPS=1
 python_client=$PWD/target/python-client
 
-# step NAME COMMAND…: runs a check, prints its duration, and returns its status.
+# step NAME COMMAND…: runs a check, prints its times, and returns its status. It adds them to the file `$step_times` too.
 step() {
-    local name=$1 from=$SECONDS
+    local name=$1 from=$SECONDS shell=$BASHPID status=0 cpu idle times
     shift
+    cpu=$(children_cpu_seconds "$shell") idle=$(idle_seconds)
     printf '\n== %s\n' "$name"
-    "$@" || { printf '== %s: FAILED after %s s, %s MiB free\n' "$name" "$((SECONDS - from))" "$(free_space)"; return 1; }
-    printf '== %s: %s s\n' "$name" "$((SECONDS - from))"
+    "$@" || status=1
+    cpu=$(($(children_cpu_seconds "$shell") - cpu)) idle=$(($(idle_seconds) - idle))
+    times="$((SECONDS - from)) s from second $from, $cpu CPU s, cores idle for $idle s"
+    [ "$status" = 0 ] || times="FAILED after $times, $(free_space) MiB free"
+    printf '== %s: %s\n' "$name" "$times" | tee -a "${step_times:-/dev/null}"
+    return "$status"
+}
+
+# The CPU time of the processes that a process has waited for: cutime and cstime of proc(5).
+children_cpu_seconds() {
+    awk -v ticks="$(getconf CLK_TCK)" '{ sub(/.*\) /, ""); print int(($14 + $15) / ticks) }' "/proc/$1/stat"
+}
+
+# The time that all cores together have been idle or have waited for a disk.
+idle_seconds() {
+    awk -v ticks="$(getconf CLK_TCK)" '$1 == "cpu" { print int(($5 + $6) / ticks) }' /proc/stat
 }
 
 # The MiB that are free on the disk of the tests' nodes, which create no keys below 2048.
@@ -49,7 +64,7 @@ tools() {
 }
 
 build() {
-    cargo test --workspace --locked --no-run
+    cargo test --workspace --locked --no-run "$@"
 }
 
 # Runs the pinned cargo-deny, which it installs on first use.

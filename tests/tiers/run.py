@@ -1,4 +1,4 @@
-"""Runs the Rust tests of a later tier, each in a process of its own, and prints the slowest.
+"""Runs the Rust tests of a later tier, each in a process of its own, and prints the costliest.
 
 See "Test tiers" in CONTRIBUTING.md.
 """
@@ -23,7 +23,8 @@ from threading import Event
 ROOT = Path(__file__).resolve().parents[2]
 # The seconds after which a test of each tier counts as hung.
 TIMEOUTS = {"ci": 15 * 60, "long": 12 * 60 * 60}
-SLOWEST = 20
+COSTLIEST = 60
+SLOWEST = 10
 
 
 @dataclass(frozen=True)
@@ -66,10 +67,15 @@ def lines_of(*command: str | Path) -> list[str]:
     return subprocess.check_output(command, cwd=ROOT, text=True).splitlines()  # noqa: S603
 
 
-def find_tests(tier: str) -> Iterator[Test]:
-    """Builds the test programs, and asks each for the tests that name this tier."""
-    build = "cargo test --workspace --locked --no-run --quiet --message-format=json-render-diagnostics"
-    for artifact in map(json.loads, lines_of(*build.split())):
+def build() -> list[str]:
+    """Builds the test programs, and returns Cargo's messages."""
+    command = "cargo test --workspace --locked --no-run --quiet --message-format=json-render-diagnostics"
+    return lines_of(*command.split())
+
+
+def find_tests(tier: str, messages: list[str]) -> Iterator[Test]:
+    """Asks each test program in Cargo's messages for the tests that name this tier."""
+    for artifact in map(json.loads, messages):
         if artifact.get("executable") and artifact["profile"]["test"]:
             executable, package = Path(artifact["executable"]), Path(artifact["manifest_path"]).parent
             for name, named_tier in read_tiers(executable).items():
@@ -144,6 +150,16 @@ def run_all(tests: list[Test], timeout: float, journal: Path) -> list[Result]:
     return results
 
 
+def print_times(results: list[Result]) -> None:
+    """Prints the tests with the most CPU time, and what moving each with those above it would save."""
+    total, saved = sum(result.cpu_seconds for result in results), 0.0
+    print(f"\nThe costliest of {len(results)} tests, which took {total:.0f} CPU s, with their running sum:")
+    for result in sorted(results, key=lambda result: -result.cpu_seconds)[:COSTLIEST]:
+        saved += result.cpu_seconds
+        print(f"{saved:6.0f} {result}")
+    print("\nThe slowest tests:", *sorted(results, key=lambda result: -result.seconds)[:SLOWEST], sep="\n")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tier", choices=TIMEOUTS)
@@ -151,19 +167,21 @@ def main() -> None:
     parser.add_argument(
         "--journal", type=Path, default=os.devnull, help="record passed tests here, and do not repeat them"
     )
+    parser.add_argument("--built", type=Path, help="the JSON messages of a build, so that Cargo is not run")
     options = parser.parse_args()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
 
     filters = options.filters or [""]
-    tests = [test for test in find_tests(options.tier) if any(word in str(test) for word in filters)]
+    messages = options.built.read_text().splitlines() if options.built else build()
+    tests = [test for test in find_tests(options.tier, messages) if any(w in str(test) for w in filters)]
     if not tests:
         sys.exit(f"no test of the tier {options.tier} matches")
     done = options.journal.read_text().splitlines() if options.journal.exists() else []
     remaining = sorted((test for test in tests if str(test) not in done), key=str)
     results = run_all(remaining, TIMEOUTS[options.tier], options.journal)
 
-    print("\nThe slowest tests:", *sorted(results, key=lambda result: -result.seconds)[:SLOWEST], sep="\n")
+    print_times(results)
     if failed := [result for result in results if result.outcome is not Outcome.PASSED]:
         print("\nThese did not pass:", *failed, sep="\n")
     verdict = "FAILED" if failed else "ok"
