@@ -67,7 +67,6 @@ mod many;
 mod notice;
 mod owner;
 mod plan;
-mod proposals;
 mod refreshes;
 mod rosters;
 mod rotations;
@@ -78,13 +77,13 @@ mod terms;
 mod values;
 mod versions;
 
+pub use crate::finding::{Finding, Severity};
 pub use access::NewGrant;
 pub use batch::{Batch, BatchProgress};
 pub use clients::Clients;
 pub use committee::{Nodes, Threshold, Tolerance};
 pub use error::AdminError;
 pub use exports::{NewExport, Reconstruction, SilentNode};
-pub use findings::{Finding, Severity};
 pub use forks::ForkSide;
 pub use health::Health;
 pub use keys::NewKey;
@@ -108,7 +107,7 @@ pub mod internal {
         access::withdraw,
         backups::{Backups, KeyBackups},
         batch::run_batch,
-        chain::{Chain, first_number},
+        chain::Chain,
         clients::{end_of_grants, find_client, grants},
         committee::{committee, receipts},
         deletions::{delete_versions, keep_versions, not_scheduled},
@@ -124,7 +123,7 @@ pub mod internal {
         versions::KeyOutline,
     };
     pub use crate::{
-        operator::submit::draft,
+        proposals::version::{draft, first_number},
         timing::{GRANT_EXPIRY_NOTICE, notice_horizon},
     };
 }

@@ -3,6 +3,7 @@
 //! Nodes keep signed *postings* beside their orders. One operator's signature puts a posting on the
 //! board, and a quorum's confirms it.
 
+mod approval_rules;
 mod approvals;
 mod cooling;
 mod exchange;
@@ -10,8 +11,10 @@ mod freezes;
 mod hybrid;
 mod inbox;
 mod mandates;
+mod mandating;
 mod overtaken;
 mod owner;
+mod owner_rule;
 mod pending;
 mod plan;
 pub(crate) mod waiting;
@@ -40,13 +43,14 @@ pub use quorate_board::cooling::Stage as CoolingStage;
 pub use quorate_board::freeze::Target as FreezeTarget;
 pub use waiting::Waiting;
 
-pub(crate) use mandates::giving_command;
-pub(crate) use mandates::highest as highest_mandate_revision;
 pub(crate) use mandates::mandates_in;
-pub use mandates::{MandateError, MandateStage, MandateStatus, Mandated, NewMandate};
+pub use mandates::{MandateError, MandateStage, MandateStatus, Mandated};
+pub use mandating::NewMandate;
+pub(crate) use mandating::giving_command;
+pub(crate) use mandating::highest as highest_mandate_revision;
 
+pub(crate) use approval_rules::replacing_command;
 pub use approvals::ApprovalRule;
-pub(crate) use approvals::replacing_command;
 pub(crate) use approvals::rules as approval_rules_in;
 #[doc(hidden)]
 pub use approvals::{OwnUse, UseStage};

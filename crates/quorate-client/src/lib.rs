@@ -32,6 +32,7 @@
 pub mod admin;
 pub mod backup;
 pub mod board;
+mod chains;
 mod ciphertext;
 mod client;
 mod compat;
@@ -40,6 +41,7 @@ pub mod crypto;
 mod disk;
 mod error;
 mod evidence;
+mod finding;
 mod formats;
 mod key;
 mod network;
@@ -52,6 +54,7 @@ pub mod operator;
 pub mod ordering;
 #[doc(hidden)]
 pub mod planning;
+mod proposals;
 pub mod recovery;
 #[doc(hidden)]
 pub mod renewal;

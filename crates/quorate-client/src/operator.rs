@@ -5,30 +5,29 @@
 mod arrivals;
 mod authority;
 mod backups;
-mod births;
 mod branches;
 mod clients;
 mod coordinators;
-mod detour;
-mod history;
 mod keys;
 mod orders;
-mod paging;
-mod parties;
+mod postings;
 mod recovery;
 mod releases;
 mod schedules;
 pub(crate) mod submit;
 mod withdrawals;
 
+pub use crate::chains::{
+    clients::{ClientEntry, NEVER},
+    history::HistoryBounds,
+    parties::{Beside, Via},
+};
 pub use arrivals::OrderCursor;
 pub(crate) use authority::EarlierReleases;
 pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
 pub use branches::Branch;
-pub use clients::{AccessOrders, ClientEntry, NEVER};
-pub use history::HistoryBounds;
+pub use clients::AccessOrders;
 pub use keys::KeyFilter;
-pub use parties::Beside;
 #[doc(hidden)]
 pub use releases::EarlierClients;
 #[doc(hidden)]
@@ -37,45 +36,27 @@ pub use submit::{CarriedOut, Moved};
 
 use crate::{
     board::waiting::Announced,
+    chains::{ChainReader, parties::Selection},
     client::Client,
     disk::home::Home,
     error::Error,
     evidence::log::Logs,
-    network::{
-        api::{ClusterStatus, CoordinatorTransport, OrdersApi},
-        failover::first_success,
-    },
+    network::api::{ClusterStatus, CoordinatorTransport},
     ssh_agent::{AgentError, SshAgent},
     timing::CALL_TIMEOUT,
 };
-use parties::{Links, Parties, Selection};
 use quorate_crypto::IdentityKey;
 use quorate_rpc::Deadline;
-use quorate_types::{AuditEntry, Cluster, Endpoint, NodeIndex, RosterError, SignedRoster};
+use quorate_types::{AuditEntry, Cluster, NodeIndex, RosterError, SignedRoster};
 use std::{
     path::PathBuf,
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
-use tokio::time::Instant;
-
-/// The parties to which an operator connects.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Via {
-    /// The coordinators that the home or else the roster names.
-    #[default]
-    Coordinators,
-    /// The coordinator at this address.
-    Coordinator(Endpoint),
-    /// The roster's node at this address, without a coordinator.
-    Node(Endpoint),
-}
 
 /// An operator of one cluster.
 #[derive(Debug)]
 pub struct Operator {
-    identity: IdentityKey,
-    client: Client,
-    parties: Arc<Parties>,
+    pub(crate) reader: ChainReader,
     is_unproven: AtomicBool,
     /// The value of [`Operator::rely_on`].
     basis: Mutex<Option<Current>>,
@@ -99,7 +80,7 @@ impl Operator {
             Some(_) => IdentityKey::generate(&mut rand::rng()),
             None => home.identity(passphrase)?,
         };
-        let mut builder = Client::builder().home(home.dir()).identity(identity.clone());
+        let mut builder = Client::builder().home(home.dir()).identity(identity);
         // The embedded client and the operator's own calls both follow `via`.
         match via {
             Via::Node(_) => builder = builder.direct(),
@@ -109,15 +90,7 @@ impl Operator {
         let selection = Selection::new(via, || Ok(home.coordinators()?))?;
         let client = builder.build()?;
         client.0.pins.share_listings();
-        let parties = Arc::new(Parties::new(identity.clone(), selection, &client)?);
-        Ok(Self {
-            client,
-            identity,
-            parties,
-            is_unproven: AtomicBool::new(false),
-            announced: None,
-            basis: Mutex::default(),
-        })
+        ChainReader::new(&client, selection).map(Self::from_reader)
     }
 
     /// Opens the operator of a home directory with a coordinator that the operator runs itself, for
@@ -134,25 +107,30 @@ impl Operator {
         let identity = home.identity(passphrase)?;
         let Beside { endpoint, key } = &coordinator;
         let transport = CoordinatorTransport::beside(&identity, endpoint, *key)?;
-        let client = Client::builder().home(home.dir()).identity(identity.clone());
+        let client = Client::builder().home(home.dir()).identity(identity);
         let client = client.transport(Arc::new(transport)).build()?;
         client.0.pins.share_listings();
-        let selection = Selection::Beside(coordinator);
-        let parties = Arc::new(Parties::new(identity.clone(), selection, &client)?);
-        Ok(Self {
-            client,
-            identity,
-            parties,
-            is_unproven: AtomicBool::new(false),
-            announced: None,
-            basis: Mutex::default(),
-        })
+        ChainReader::new(&client, Selection::Beside(coordinator)).map(Self::from_reader)
+    }
+
+    /// Returns an operator with a client's identity, which may read its own keys' chains.
+    /// Not a stable interface.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for an address that cannot be dialled.
+    #[doc(hidden)]
+    pub fn from_client(client: &Client) -> Result<Self, Error> {
+        ChainReader::from_client(client).map(Self::from_reader)
+    }
+
+    fn from_reader(reader: ChainReader) -> Self {
+        Self { reader, is_unproven: false.into(), basis: Mutex::default(), announced: None }
     }
 
     /// Returns the key with which the operator signs orders.
     #[must_use]
     pub fn identity(&self) -> &IdentityKey {
-        &self.identity
+        self.reader.identity()
     }
 
     /// Adds this operator's signature: the identity's, and that of the SSH key to which the newest
@@ -167,7 +145,7 @@ impl Operator {
     ) -> Result<(), AgentError> {
         let cluster = self.cluster();
         SshAgent::from_env().sign_as(
-            &self.identity,
+            self.identity(),
             cluster.roster(),
             signed,
             label,
@@ -178,9 +156,7 @@ impl Operator {
     /// Returns this operator for a spawned task. Both use the same connections.
     pub(crate) fn for_task(&self) -> Self {
         Self {
-            identity: self.identity.clone(),
-            client: self.client.clone(),
-            parties: Arc::clone(&self.parties),
+            reader: self.reader.clone(),
             is_unproven: self.accepts_unproven().into(),
             basis: Mutex::default(),
             announced: self.announced.clone(),
@@ -192,95 +168,16 @@ impl Operator {
         Self { announced: Some(Arc::default()), ..self.for_task() }
     }
 
-    /// Returns the connections to the parties of the newest known roster.
-    pub(crate) fn links(&self) -> Arc<Links> {
-        self.parties.links(&self.cluster())
-    }
-
-    /// Asks the parties that accept orders in turn, until one succeeds.
-    async fn ask_parties<T, F>(&self, mut ask: impl FnMut(OrdersApi) -> F) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let (known, began) = (self.cluster(), Instant::now());
-        let result = match self.ask_parties_once(&mut ask).await {
-            Err(error) if self.deserves_retry(&known, began, &error).await => {
-                self.ask_parties_once(ask).await
-            }
-            other => other,
-        };
-        result.map_err(|error| self.explain_outage(error))
-    }
-
-    /// Returns whether a coordinator that was left has returned, or strangers have answered whom a
-    /// newer roster names.
-    async fn deserves_retry(&self, known: &Cluster, began: Instant, error: &Error) -> bool {
-        let client = &self.client.0;
-        client.routes.lookout.has_returned(began, error).await
-            || error.met_stranger() && client.find_parties(known, error).await
-    }
-
-    async fn ask_parties_once<T, F>(&self, mut ask: impl FnMut(OrdersApi) -> F) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let links = self.links();
-        let detour = &links.detour;
-        let ask = |(position, party)| {
-            let asked = ask(party);
-            async move { asked.await.inspect(|_| detour.note_success(position)) }
-        };
-        let parties = detour.in_turn(&links.orders);
-        first_success(parties, |_| true, ask).await
-    }
-
-    /// Asks the coordinators of the newest roster in turn, until one succeeds.
-    async fn ask_coordinators<T, F>(
-        &self,
-        mut ask: impl FnMut(Arc<CoordinatorTransport>) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        self.try_newer_roster().await;
-        let (known, coordinators) = (self.cluster(), || self.links().coordinators.clone());
-        let began = Instant::now();
-        let result = match first_success(coordinators(), |_| true, &mut ask).await {
-            Err(error) if self.deserves_retry(&known, began, &error).await => {
-                first_success(coordinators(), |_| true, ask).await
-            }
-            other => other,
-        };
-        result.map_err(|error| self.explain_outage(error))
-    }
-
-    /// Adopts the newest roster, if this operator has not asked for it yet.
-    pub(crate) async fn try_newer_roster(&self) {
-        if let Err(error) = self.client.0.ask_roster_once().await {
-            // An operator must still be able to inspect a cluster whose rosters have forked.
-            tracing::warn!(%error, "cannot adopt a newer roster");
-        }
-    }
-
-    /// Adds advice to the error of a call for which no coordinator was reachable.
-    pub(crate) fn explain_outage(&self, error: Error) -> Error {
-        let error = match self.parties.coordinators_asked(self.cluster().roster()) {
-            Some(asked) => error.with_outage_advice(asked),
-            None => error,
-        };
-        self.client.0.statements.explain_denial(error)
-    }
-
     /// Returns the newest verified roster chain that the operator knows.
     #[must_use]
     pub fn cluster(&self) -> Arc<Cluster> {
-        self.client.cluster()
+        self.client().cluster()
     }
 
     /// Returns a client with the operator's identity, for reading keys and rosters.
     #[must_use]
     pub fn client(&self) -> &Client {
-        &self.client
+        self.reader.client()
     }
 
     /// Delivers a longer roster chain to the cluster, and adopts it locally. Returns the
@@ -296,7 +193,7 @@ impl Operator {
         let newer = longer.as_ref().unwrap_or(&known);
         // Every party has the first roster. Send all others, so that a lagging one can catch up.
         let later = newer.chain().get(1..).unwrap_or_default();
-        let delivered = self.ask_parties(|api| async move {
+        let delivered = self.reader.ask_parties(|api| async move {
             match api.put_roster(later, Deadline::after(CALL_TIMEOUT)).await {
                 Ok((version, missing)) if version >= newer.roster().version => Ok(missing),
                 Ok((version, _)) => {
@@ -308,7 +205,7 @@ impl Operator {
         });
         let missing = delivered.await?;
         // Adopt the chain last, so that this home never follows a roster that the cluster refused.
-        self.client.0.adopt(newer.chain(), invalid)?;
+        self.client().0.adopt(newer.chain(), invalid)?;
         Ok(missing)
     }
 
@@ -317,16 +214,17 @@ impl Operator {
     /// # Errors
     /// [`Error::Party`].
     pub async fn status(&self) -> Result<ClusterStatus, Error> {
-        self.ask_coordinators(|coordinator| async move {
-            coordinator.status(Deadline::after(CALL_TIMEOUT)).await
-        })
-        .await
+        self.reader
+            .ask_coordinators(|coordinator| async move {
+                coordinator.status(Deadline::after(CALL_TIMEOUT)).await
+            })
+            .await
     }
 
     /// Returns the audit logs of the nodes in the newest known roster.
     #[must_use]
     pub fn logs(&self) -> Logs {
-        Logs::new(self.cluster(), self.links().coordinators.clone())
+        Logs::new(self.cluster(), self.reader.links().coordinators.clone())
     }
 
     /// Fetches the newest entries of a node's audit log, with the number of the first. They are
@@ -339,35 +237,10 @@ impl Operator {
         node: NodeIndex,
         count: u32,
     ) -> Result<(u64, Vec<AuditEntry>), Error> {
-        self.ask_coordinators(|coordinator| async move {
-            coordinator.audit_tail(node, count, Deadline::after(CALL_TIMEOUT)).await
-        })
-        .await
-    }
-}
-
-impl Client {
-    /// Returns an [`Operator`] with this client's identity, which may read its own keys' chains.
-    /// Not a stable interface.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`] for an address that cannot be dialled.
-    #[doc(hidden)]
-    pub fn chain_reader(&self) -> Result<Operator, Error> {
-        let identity = self.0.identity.clone();
-        let selection = if self.0.routes.is_direct() {
-            Selection::AnyNode
-        } else {
-            Selection::Coordinators(self.0.routes.endpoints().to_vec())
-        };
-        let parties = Arc::new(Parties::new(identity.clone(), selection, self)?);
-        Ok(Operator {
-            identity,
-            client: self.clone(),
-            parties,
-            is_unproven: false.into(),
-            announced: None,
-            basis: Mutex::default(),
-        })
+        self.reader
+            .ask_coordinators(|coordinator| async move {
+                coordinator.audit_tail(node, count, Deadline::after(CALL_TIMEOUT)).await
+            })
+            .await
     }
 }

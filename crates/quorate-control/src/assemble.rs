@@ -22,7 +22,7 @@ use std::{
 };
 
 /// The most orders that a reader takes from one party.
-pub const MAX_ORDERS: usize = 1_000_000;
+pub const MAX_ORDERS: usize = quorate_types::history::MAX_READ_ORDERS;
 
 pub type Nodes = BTreeSet<NodeIndex>;
 

@@ -5,7 +5,6 @@
 //! known parts; [`unknown`] reports the others. Commands about one subject call its rules directly.
 
 pub mod backups;
-pub mod codes;
 mod custodians;
 mod doctor;
 pub mod keys;
@@ -21,13 +20,16 @@ pub use self::{
     doctor::{Examination, Verdict, examine, unknown},
     safeguards::{Routine, Safeguard},
 };
+pub use quorate_diagnostic::{codes, rules::about_nodes};
+
 use crate::{
-    diagnostic::{Advice, Code, Diagnostic, Field},
+    diagnostic::{Advice, Diagnostic, Field},
     snapshot::{
         Known, Snapshot,
         health::{Health, KeyHealth},
     },
 };
+use quorate_diagnostic::rules::{about_keys, some_names};
 use quorate_types::{Millis, NodeIndex, Roster};
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -158,29 +160,6 @@ fn without(mut found: Diagnostic, earlier: &Diagnostic) -> Option<Diagnostic> {
         }
         _ => (found != *earlier).then_some(found),
     }
-}
-
-/// Creates one finding for all keys with the same problem. Its commands can name a single key.
-fn about_keys(
-    code: &'static Code,
-    keys: impl IntoIterator<Item = impl ToString>,
-) -> Option<Diagnostic> {
-    let mut keys: Vec<String> = keys.into_iter().map(|key| key.to_string()).collect();
-    keys.dedup();
-    let only = (keys.len() == 1).then_some(keys.first()?);
-    Some(Diagnostic::new(code).with_some("key", only).with("keys", Field::Names(keys)))
-}
-
-/// Creates one finding for all nodes with the same problem.
-pub fn about_nodes(
-    code: &'static Code,
-    nodes: impl IntoIterator<Item = impl ToString>,
-) -> Option<Diagnostic> {
-    some_names(nodes).map(|nodes| Diagnostic::new(code).with("nodes", nodes))
-}
-
-fn some_names(names: impl IntoIterator<Item = impl ToString>) -> Option<Field> {
-    Some(Field::names(names)).filter(|names| names.count() > 0)
 }
 
 fn node_name(roster: &Roster, index: NodeIndex) -> String {

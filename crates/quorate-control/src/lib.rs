@@ -11,8 +11,6 @@ pub mod decision;
 #[doc(hidden)]
 pub mod desired;
 #[doc(hidden)]
-pub mod diagnostic;
-#[doc(hidden)]
 pub mod diff;
 #[doc(hidden)]
 pub mod findings;
@@ -30,3 +28,10 @@ pub mod rows;
 pub mod snapshot;
 #[doc(hidden)]
 pub mod time;
+
+#[doc(hidden)]
+pub mod diagnostic {
+    pub use quorate_diagnostic::{
+        Advice, Argument, Code, Command, Diagnostic, Field, Fields, Remedy, Severity,
+    };
+}

@@ -114,7 +114,7 @@ pub(crate) async fn traffic(
     replay: Option<Replay>,
 ) -> (Vec<render::diff::Row>, Value) {
     let Some((operator, replay)) = operator.zip(replay) else { return Default::default() };
-    let replay = Box::pin(operator.client().replay(replay)).await;
+    let replay = Box::pin(operator.replay(replay)).await;
     (replay.rows(), replay.json())
 }
 

@@ -1,9 +1,9 @@
 //! The head of a key's chain, which the next order must follow.
 
 use super::{AdminError, Notice};
-use crate::network::api::Heads;
+use crate::{network::api::Heads, proposals::version::first_number};
 use quorate_types::{
-    Format, Hash, KeyName, KeyVersion, Order, RotateKey, Terms, VerifiedOrder, order::order_hash,
+    Format, Hash, KeyName, KeyVersion, Order, Terms, VerifiedOrder, order::order_hash,
 };
 
 /// The data that the next order in a key's chain builds on.
@@ -57,13 +57,4 @@ impl Chain {
             self.newest = terms.newest;
         }
     }
-}
-
-/// Returns the first epoch number that neither the key's chain nor its schedule has reserved.
-#[must_use]
-pub fn first_number(heads: &Heads) -> u64 {
-    let terms = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
-    let schedule = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
-    let last = terms.map_or(0, |terms| *terms.numbers().end());
-    last.max(schedule.map_or(0, RotateKey::last_number)).saturating_add(1)
 }

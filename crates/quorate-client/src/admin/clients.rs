@@ -138,15 +138,3 @@ pub fn end_of_grants(days: Option<u64>, now: Millis) -> Millis {
     let days = days.map(|days| if days == longest { days - 1 } else { days });
     days.map_or_else(|| Grant::endless(now), |days| now.plus(days.saturating_mul(Millis::DAY)))
 }
-
-/// Restates a grant of an order from `issued_at` for an order of `now`, with the same end.
-pub(super) fn restated(grant: &Grant, issued_at: Millis, now: Millis) -> Grant {
-    // An order encodes "no end" relative to its own time.
-    let expires_at = grant.until(issued_at).unwrap_or_else(|| Grant::endless(now));
-    Grant { expires_at, ..grant.clone() }
-}
-
-/// Restates the grants that have not ended.
-pub(super) fn still_valid(grants: &[Grant], issued_at: Millis, now: Millis) -> Vec<Grant> {
-    grants.iter().map(|g| restated(g, issued_at, now)).filter(|g| g.expires_at > now).collect()
-}

@@ -1,10 +1,9 @@
 //! The choice of a committee: its nodes, its threshold, and the risks that it may have.
 
 use super::{Admin, AdminError, Notice};
-use crate::{network::api::KeySummary, operator::KeyFilter};
-use quorate_crypto::MAX_COMMITTEE;
+use crate::{network::api::KeySummary, operator::KeyFilter, proposals::committee as shared};
 use quorate_types::{
-    Committee, Member, NodeIndex, PartyName, Roster,
+    Committee, NodeIndex, PartyName, Roster,
     owner::{OwnNodes, OwnerError},
     placement::{Placement, Shape},
 };
@@ -64,11 +63,7 @@ impl Admin<'_> {
                 Ok(common.inspect(|common| self.notice(Notice::ThresholdOfOtherKeys(*common))))
             }
             Threshold::HighestOrMajority => {
-                let keys = self.operator.client().list_keys().await?;
-                let highest = keys.iter().map(|key| key.threshold as usize).max();
-                // The list is unverified, so it must not lower the threshold below a majority.
-                let majority = self.operator.cluster().roster().nodes.len() / 2 + 1;
-                Ok(Some(highest.unwrap_or(0).max(majority).try_into().unwrap_or(u16::MAX)))
+                Ok(Some(shared::highest_or_majority(self.operator.client()).await?))
             }
         }
     }
@@ -170,41 +165,16 @@ fn common_threshold(keys: &[KeySummary]) -> Result<Option<u16>, AdminError> {
 ///
 /// # Errors
 /// Fails for an index that the roster does not have, and a threshold that does not fit.
-pub fn committee(
-    roster: &Roster,
-    indices: &[u16],
-    threshold: u16,
-) -> Result<Committee, AdminError> {
-    let available: Vec<u16> = roster.nodes.iter().map(|n| n.index.get()).collect();
-    if indices.is_empty() && available.len() > MAX_COMMITTEE {
-        return Err(AdminError::TooManyNodes(available.len()));
-    }
-    let chosen = if indices.is_empty() { &available } else { indices };
-    let member = |index: &u16| {
-        let node = NodeIndex::new(*index).ok().and_then(|i| roster.node(i));
-        let node = node.ok_or_else(|| AdminError::UnknownNode(*index, available.clone()))?;
-        // A member is bound to its identity, so a later node with this index is not a member.
-        Ok(Member { index: node.index, identity: node.identity })
-    };
-    let members = chosen.iter().map(member).collect::<Result<Vec<_>, AdminError>>()?;
-    Committee::new(members, threshold).map_err(AdminError::invalid)
+pub fn committee(roster: &Roster, nodes: &[u16], threshold: u16) -> Result<Committee, AdminError> {
+    Ok(shared::committee(roster, nodes, threshold)?)
 }
 
-/// Returns the number of receipts, `q`, that a ceremony needs if `allow_absent` members may be
-/// absent.
+/// Returns the `q` of a ceremony that `allow_absent` members may miss.
 ///
 /// # Errors
 /// [`AdminError::Absent`].
 pub fn receipts(committee: &Committee, allow_absent: u16) -> Result<u16, AdminError> {
-    let n = u16::try_from(committee.size()).expect("members have distinct indices of 16 bits");
-    let least = committee.least_q();
-    let t = committee.threshold().get();
-    let q = n.checked_sub(allow_absent).filter(|q| *q >= least);
-    q.ok_or(AdminError::Absent { most: n - least, t, n })
-}
-
-pub(super) fn indices(committee: &Committee) -> Vec<u16> {
-    committee.indices().map(NodeIndex::get).collect()
+    Ok(shared::receipts(committee, allow_absent)?)
 }
 
 /// The most keys whose thresholds are compared. Every node reads the records of each.

@@ -7,12 +7,11 @@ use crate::{
         codes::{self, Diagnostic},
         deletion::Deletion,
     },
+    proposals::DraftError,
     timing::now,
 };
-use quorate_crypto::MAX_COMMITTEE;
 use quorate_types::{
     GroupName, Hash, KeyName, KeyVersion, Millis, NodeIndex, OrderError, PartyName,
-    layer::MAX_LAYERED_COMMITTEE, order::MAX_VERSIONS,
 };
 use std::io;
 use thiserror::Error;
@@ -32,13 +31,13 @@ pub enum AdminError {
     Invalid(String),
 
     /// No nodes are named, and the roster has too many for one committee.
-    #[error("a committee has at most {MAX_COMMITTEE} members, and the roster has {0} nodes")]
+    #[error("{}", DraftError::TooManyNodes(*.0))]
     TooManyNodes(usize),
     /// A named node is not among these of the roster.
-    #[error("node {0} is not in the roster; it has {1:?}")]
+    #[error("{}", DraftError::UnknownNode(*.0, .1.clone()))]
     UnknownNode(u16, Vec<u16>),
     /// A ceremony cannot do without that many members.
-    #[error("at most {most} members may be absent for {t} of {n}")]
+    #[error("{}", DraftError::Absent { most: *.most, t: *.t, n: *.n })]
     Absent {
         /// The most members that may be absent.
         most: u16,
@@ -48,11 +47,7 @@ pub enum AdminError {
         n: u16,
     },
     /// A hybrid version would have too many nodes, or none to spare.
-    #[error(
-        "a hybrid key is shared among at most {MAX_LAYERED_COMMITTEE} nodes, and among more than \
-         its threshold, not {t} of {n}: {}",
-        super::hybrid::size_advice(*.n)
-    )]
+    #[error("{}", DraftError::HybridSize { t: *.t, n: *.n })]
     #[non_exhaustive]
     HybridSize {
         /// The threshold.
@@ -85,7 +80,7 @@ pub enum AdminError {
     #[error("{0} was destroyed, and nothing brings it back: give the new key another name")]
     KeyDestroyed(KeyName),
     /// The name is reserved for a key that a recovery could not save.
-    #[error("key {0} was lost in a recovery, and may return: give the new key another name")]
+    #[error("{}", DraftError::LostName(.0.clone()))]
     LostName(KeyName),
     /// The key's chain has no order.
     #[error("no order has made a key {0}")]
@@ -94,7 +89,7 @@ pub enum AdminError {
     #[error("no server has sent the key's newest order {}: upgrade nodes and coordinators", .0.short())]
     HeadWithheld(Hash),
     /// The key has used up its versions.
-    #[error("a key has at most {MAX_VERSIONS} versions: make another key")]
+    #[error("{}", DraftError::TooManyVersions)]
     TooManyVersions,
     /// The ceremony of this version must finish first.
     #[error("version {1} of {0} was ordered but not created")]
@@ -200,6 +195,21 @@ pub enum AdminError {
 impl AdminError {
     pub(crate) fn invalid(rule: impl ToString) -> Self {
         Self::Invalid(rule.to_string())
+    }
+}
+
+impl From<DraftError> for AdminError {
+    fn from(error: DraftError) -> Self {
+        match error {
+            DraftError::Call(error) => Self::Call(error),
+            DraftError::Invalid(rule) => Self::Invalid(rule),
+            DraftError::TooManyNodes(nodes) => Self::TooManyNodes(nodes),
+            DraftError::UnknownNode(node, known) => Self::UnknownNode(node, known),
+            DraftError::Absent { most, t, n } => Self::Absent { most, t, n },
+            DraftError::HybridSize { t, n } => Self::HybridSize { t, n },
+            DraftError::LostName(name) => Self::LostName(name),
+            DraftError::TooManyVersions => Self::TooManyVersions,
+        }
     }
 }
 

@@ -43,7 +43,7 @@ impl Health {
     #[doc(hidden)]
     pub fn note_coordinator_roster(&mut self, version: u32) {
         let Some(found) = nodes::missed_recovery(&self.cluster, version) else { return };
-        self.findings.retain(|old| old.diagnostic != found && !nodes::is_loss(&old.diagnostic));
+        self.findings.retain(|old| *old.diagnostic() != found && !nodes::is_loss(old.diagnostic()));
         self.findings.insert(0, Finding::new(found));
     }
 

@@ -1,10 +1,9 @@
 //! The committees of hybrid versions (`docs/protocol/hybrid.md`).
 
 use super::{Admin, AdminError, Notice, chain::Chain};
-use crate::{key::Key, timing::RULE_LOOKUP};
+use crate::{key::Key, proposals::version::seated, timing::RULE_LOOKUP};
 use quorate_types::{
-    Committee, CreateKey, KeyName, Layer, LayerError, Purpose, layer::MAX_LAYERED_COMMITTEE,
-    seating::MAX_MOVED_HOLDERS,
+    Committee, CreateKey, KeyName, Layer, LayerError, Purpose, seating::MAX_MOVED_HOLDERS,
 };
 
 impl Admin<'_> {
@@ -121,30 +120,12 @@ fn stuck(key: &Key, reason: impl ToString) -> AdminError {
     AdminError::CannotMove { key: key.name().clone(), version: key.version(), reason }
 }
 
-/// Makes a new version hybrid, or says why it cannot be.
-pub(super) fn make_hybrid(create: CreateKey) -> Result<CreateKey, AdminError> {
-    let CreateKey { name, purpose, .. } = &create;
-    if !purpose.can_be_hybrid() {
-        return Err(AdminError::Invalid(format!(
-            "only a key that wraps or decrypts can be hybrid, and the purpose of {name} is {purpose}"
-        )));
-    }
-    if create.rights.exportable {
-        return Err(AdminError::Invalid(format!(
-            "a hybrid key cannot be exported, and every version of {name} has that right; make a \
-             key without it, and re-encrypt any data under that key"
-        )));
-    }
-    Ok(CreateKey { committee: hybrid_committee(create.committee)?, ..create })
-}
-
 /// Gives a committee the seating of a new hybrid version.
 ///
 /// # Errors
 /// [`AdminError::HybridSize`].
 pub fn hybrid_committee(committee: Committee) -> Result<Committee, AdminError> {
-    let (t, n) = (committee.threshold().get(), committee.size());
-    committee.into_hybrid().map_err(|_| AdminError::HybridSize { t, n })
+    Ok(seated(committee)?)
 }
 
 /// Refuses to import a hybrid version, whose second secret only the nodes can make.
@@ -157,13 +138,4 @@ pub(super) fn refuse_import(create: &CreateKey) -> Result<(), AdminError> {
          no rule requires hybrid keys, and then run `quorate key rotate NAME --hybrid` (an RSA key \
          stays as it is)",
     ))
-}
-
-/// Names the way out for a committee of `n` that cannot be hybrid.
-pub(super) fn size_advice(n: usize) -> &'static str {
-    if n > MAX_LAYERED_COMMITTEE {
-        "choose fewer nodes"
-    } else {
-        "add a node, or lower the threshold"
-    }
 }

@@ -2,18 +2,17 @@
 
 use super::{
     Admin, AdminError, Clients, Nodes, Notice, Threshold, Tolerance,
-    chain::first_number,
     clients::{end_of_grants, grants},
     committee::receipts,
-    hybrid::{make_hybrid, refuse_import},
+    hybrid::refuse_import,
 };
 use crate::{
     error::Error,
     network::api::{Heads, KeySummary},
+    proposals::version::{first_number, make_hybrid, refuse_lost_name},
     transfer::import::OwnedKey,
 };
 use quorate_crypto::PublicKey;
-use quorate_recovery::last_recovery;
 use quorate_types::{
     Action, Committee, CreateKey, Grant, Hash, ImportKey, KeyName, KeyVersion, Order, PartyName,
     Purpose, Rights, Scheme, Suite,
@@ -98,7 +97,7 @@ impl NewKey {
             acknowledge_fragile: self.tolerance.acknowledge_fragile,
             rights: self.rights,
         };
-        if self.hybrid { make_hybrid(create) } else { Ok(create) }
+        Ok(if self.hybrid { make_hybrid(create)? } else { create })
     }
 }
 
@@ -238,23 +237,11 @@ impl Admin<'_> {
     }
 
     /// Refuses to begin a key under the name of a lost one, unless the options ask for that.
-    pub(super) async fn refuse_lost_name(
-        &self,
-        new: &NewKey,
-        heads: &Heads,
-    ) -> Result<(), AdminError> {
-        // A coordinator could show the lost key's own order as the head.
-        let since = last_recovery(&self.operator.cluster(), u32::MAX);
-        let is_reused = heads.key_order.iter().any(|head| head.order().roster_version >= since);
-        if new.reuse_lost_name || is_reused {
+    async fn refuse_lost_name(&self, new: &NewKey, heads: &Heads) -> Result<(), AdminError> {
+        if new.reuse_lost_name {
             return Ok(());
         }
-        match self.operator.client().is_lost_name(&new.name).await {
-            Ok(true) => Err(AdminError::LostName(new.name.clone())),
-            // The owner of a key to import may be unknown to the cluster. Its signers get a warning.
-            Err(error) if !error.is_denied() || self.operator.reads_all() => Err(error.into()),
-            _ => Ok(()),
-        }
+        Ok(refuse_lost_name(&self.operator.reader, &new.name, heads).await?)
     }
 
     /// Refuses to create a version that exists, since the useless order would still enter the key's

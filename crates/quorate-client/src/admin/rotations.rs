@@ -3,14 +3,13 @@
 //! These orders have a chain of their own, so none of them ends a refresh schedule.
 
 use super::{
-    Admin, AdminError, Change, NewShares, NewVersion, Tolerance,
-    chain::Chain,
-    clients::still_valid,
-    committee::committee,
-    shares::in_roster,
-    versions::{may_be_lost, next_version},
+    Admin, AdminError, Change, NewShares, NewVersion, Tolerance, chain::Chain,
+    committee::committee, shares::in_roster,
 };
-use crate::network::api::Heads;
+use crate::{
+    network::api::Heads,
+    proposals::version::{may_be_lost, next_version, still_valid},
+};
 use quorate_types::{
     Action, CreateKey, Grant, KeyName, KeyVersion, Millis, Order, Repeat, Roster, RotateKey, Terms,
     VerifiedOrder,
@@ -301,7 +300,7 @@ fn first_version(
     chain: &Chain,
     newest: KeyVersion,
 ) -> Result<KeyVersion, AdminError> {
-    next_version(if may_be_lost(heads) { chain.newest } else { newest }, newest, true)
+    Ok(next_version(if may_be_lost(heads) { chain.newest } else { newest }, newest, true)?)
 }
 
 fn standing(heads: &Heads) -> Option<&RotateKey> {

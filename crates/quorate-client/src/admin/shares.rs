@@ -3,11 +3,11 @@
 use super::{
     Admin, AdminError, Notice, Renewals, Tolerance,
     chain::Chain,
-    committee::{committee, indices, receipts},
+    committee::{committee, receipts},
     hybrid::continued,
     terms::{absences, check_placement, difference, given_up},
 };
-use crate::key::Key;
+use crate::{key::Key, proposals::committee::indices};
 use quorate_quorum::holders::{Evidence, Holders, Obstacles};
 use quorate_types::{
     Action, Committee, KeyName, KeyVersion, NodeIndex, Order, Repeat, Reshare, Roster, Terms,

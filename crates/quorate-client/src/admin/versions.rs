@@ -3,23 +3,25 @@
 use super::{
     Admin, AdminError, Clients, Notice, RefreshSchedule, Tolerance,
     chain::Chain,
-    clients::{active, end_of_grants, grants, restated, unrevoked},
-    committee::{committee, indices, receipts},
-    hybrid::make_hybrid,
+    clients::{active, end_of_grants, grants, unrevoked},
+    committee::{committee, receipts},
     rotations::next_rotation,
     terms::absences,
 };
 use crate::{
-    key::Key, network::api::Heads, operator::ClientEntry, transfer::import::OwnedKey,
+    key::Key,
+    network::api::Heads,
+    operator::ClientEntry,
+    proposals::{
+        committee::indices,
+        version::{make_hybrid, may_be_lost, next_version, refuse_rsa, restated, successor},
+    },
+    transfer::import::OwnedKey,
     trust::access::KeyAccess,
 };
-use quorate_recovery::recovery_between;
 use quorate_types::{
     Action, Committee, CreateKey, Grant, Grantee, KeyName, KeyVersion, Order, Repeat, Roster,
-    RotateKey, Terms, VerifiedOrder,
-    order::MAX_VERSIONS,
-    schedule::{is_same_place, refresh_of_new_versions},
-    sequel,
+    RotateKey, Terms, VerifiedOrder, schedule::refresh_of_new_versions, sequel,
 };
 
 /// The options of a further version. The default takes everything from the newest version, except
@@ -274,13 +276,7 @@ impl NewVersion {
         first_number: u64,
         grants: Vec<Grant>,
     ) -> Result<CreateKey, AdminError> {
-        if newest.public().scheme().is_rsa() {
-            let (name, scheme) = (newest.name(), newest.public().scheme());
-            return Err(AdminError::Invalid(format!(
-                "{name} is an {scheme} key, whose versions nodes cannot generate: an operator makes \
-                 each with `quorate key rotate {name}`"
-            )));
-        }
+        refuse_rsa(newest)?;
         self.parameters(roster, newest, version, first_number, grants)
     }
 
@@ -294,26 +290,13 @@ impl NewVersion {
         first_number: u64,
         grants: Vec<Grant>,
     ) -> Result<CreateKey, AdminError> {
-        let (terms, committee) = (newest.epoch().terms(), self.committee(roster, newest)?);
-        // Risks that operators accepted for this committee need no second consent.
-        let is_unchanged = is_same_place(terms.committee, &committee);
-        let create = CreateKey {
-            version,
-            q: receipts(&committee, self.tolerance.allow_absent)?,
-            committee,
-            first_number,
-            grants,
-            danger_concentrated: self.tolerance.danger_concentrated
-                || (is_unchanged && terms.danger_concentrated),
-            acknowledge_fragile: self.tolerance.acknowledge_fragile
-                || (is_unchanged && terms.acknowledge_fragile),
-            ..newest.ordered().clone()
-        };
-        if self.hybrid.unwrap_or(newest.scheme().is_hybrid()) {
-            make_hybrid(create)
-        } else {
-            Ok(create)
-        }
+        let committee = self.committee(roster, newest)?;
+        let q = receipts(&committee, self.tolerance.allow_absent)?;
+        let mut create = successor(newest, committee, q, (version, first_number), grants);
+        create.danger_concentrated |= self.tolerance.danger_concentrated;
+        create.acknowledge_fragile |= self.tolerance.acknowledge_fragile;
+        let is_hybrid = self.hybrid.unwrap_or(newest.scheme().is_hybrid());
+        Ok(if is_hybrid { make_hybrid(create)? } else { create })
     }
 
     fn committee(&self, roster: &Roster, newest: &Key) -> Result<Committee, AdminError> {
@@ -322,27 +305,4 @@ impl NewVersion {
         let nodes = if self.nodes.is_empty() { &indices(old) } else { &self.nodes };
         committee(roster, nodes, self.threshold.unwrap_or(old.threshold().get()))
     }
-}
-
-/// Returns whether an ordered version that does not exist may have been lost in a recovery. Its number
-/// is never used again, since ciphertexts name it and its shares may still turn up.
-pub(super) fn may_be_lost(heads: &Heads) -> bool {
-    // A recovery's move follows the creation of every lost version, and later moves repeat its
-    // `newest`. So only a creation at the head is known to be merely unfinished.
-    let head = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
-    head.is_some_and(|head| !head.is_birth() && recovery_between(0, head.first_number).is_some())
-}
-
-/// Returns the version to create, given the highest that was ordered and the highest that exists.
-/// An unfinished version is tried again, unless `past_failed` skips it.
-pub(super) fn next_version(
-    ordered: KeyVersion,
-    newest: KeyVersion,
-    past_failed: bool,
-) -> Result<KeyVersion, AdminError> {
-    if ordered > newest && !past_failed {
-        return Ok(ordered);
-    }
-    let next = ordered.max(newest).get().checked_add(1).filter(|next| *next <= MAX_VERSIONS);
-    next.and_then(KeyVersion::new).ok_or(AdminError::TooManyVersions)
 }

@@ -75,7 +75,7 @@ impl Backups<'_> {
         dir: &Path,
         mut progress: impl FnMut(FetchProgress<'_>),
     ) -> Result<Fetched, BackupError> {
-        self.operator.try_newer_roster().await;
+        self.operator.reader.try_newer_roster().await;
         let cluster = self.operator.cluster();
         let is_roster_current = has_roster(dir, &cluster)?;
         // The keys are listed first, so that one which is created meanwhile is not missed. Without
@@ -89,7 +89,7 @@ impl Backups<'_> {
                 copier.note_pass(pass, &order);
             }
         }
-        let coordinators = self.operator.links().coordinators.clone();
+        let coordinators = self.operator.reader.links().coordinators.clone();
         let files = |done, total| progress(FetchProgress::Files(done, total));
         let mut copied = copier.run(&coordinators, files).await?;
         if !is_roster_current && dir.is_dir() {

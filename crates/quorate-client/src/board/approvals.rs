@@ -2,22 +2,20 @@
 
 mod ask;
 mod bind;
-mod inbox;
 mod own;
 
 pub use own::{OwnUse, UseStage};
 
-use super::Reading;
 use crate::{
     client::{Client, key_name},
     error::Error,
-    operator::Operator,
     request::approval::{Approving, AskApproval},
 };
 use quorate_board::{
     Notice, Section,
     approvals::{InForce, Rule},
 };
+use quorate_quorum::board::Reading;
 use quorate_rpc::FaultKind;
 use quorate_types::{Format, Grantee, Hash, KeyName, NodeIndex, PartyName};
 use std::{collections::BTreeMap, sync::Arc};
@@ -81,37 +79,6 @@ impl Client {
         rules.retain(|rule| key.as_ref().is_none_or(|key| rule.key == *key));
         Ok(rules)
     }
-}
-
-impl Operator {
-    /// Returns the notice that puts `rule` in the place of the rules about the same key and grantee.
-    /// Not a stable interface.
-    ///
-    /// # Errors
-    /// Fails if no node answers, or the rule would end others and there are none.
-    #[doc(hidden)]
-    pub async fn approval_notice(&self, mut rule: Rule) -> Result<Notice, Error> {
-        let known = self.client().approval_rules(Some(rule.key.as_str())).await?;
-        let is_same = |known: &&ApprovalRule| known.rule.has_subject_of(&rule);
-        let replaces: Vec<Hash> = known.iter().filter(is_same).map(|known| known.id).collect();
-        if rule.needed == 0 && replaces.is_empty() {
-            let whom = rule.grantee.map_or_else(|| "everybody".into(), |to| to.to_string());
-            let key = rule.key;
-            return Err(Error::Invalid(format!(
-                "{key} has no rule about {whom}; `quorate key show {key}` lists its rules"
-            )));
-        }
-        rule.replaces = replaces;
-        Ok(Notice::ApprovalRule(rule))
-    }
-}
-
-/// Returns the command that replaces a rule. Without the rule's grantee it would add one for everybody.
-pub(crate) fn replacing_command(rule: &Rule) -> String {
-    let whom = rule.grantee.as_ref().map(|grantee| format!(" --{grantee}")).unwrap_or_default();
-    let needed = (rule.needed > 1).then(|| format!(" --needed {}", rule.needed));
-    let needed = needed.unwrap_or_default();
-    format!("quorate key require-approval {}{whom}{needed} --approver NAME", rule.key)
 }
 
 /// Returns the rules that a quorum has signed and some node enforces.

@@ -3,7 +3,6 @@
 use crate::{
     client::Client,
     error::{Error, Missing, NodeRef},
-    operator::Operator,
     timing::{BOARD_DETOUR, BOARD_TIMEOUT},
 };
 use futures_util::{
@@ -12,17 +11,16 @@ use futures_util::{
     stream::FuturesUnordered,
 };
 use quorate_board::{
-    Notice, Posting, Section, SignedPosting, VerifiedPosting,
+    Posting, Section, SignedPosting, VerifiedPosting,
     call::{Call, Entry, Query, Reply},
 };
-use quorate_crypto::hash::Label;
 use quorate_quorum::{
     Pool,
     board::{Reading, listing, parse},
 };
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{Cluster, Format, Hash, NodeIndex};
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 /// What the nodes have signed about a posting that was sent to them. Not a stable interface.
 #[derive(Clone, Debug)]
@@ -73,7 +71,7 @@ impl Client {
     }
 
     /// Posts, and also calls directly those nodes for which no coordinator answers soon.
-    async fn post_beside(
+    pub(crate) async fn post_beside(
         &self,
         signed: &SignedPosting,
         direct: Option<&Pool>,
@@ -160,53 +158,6 @@ impl Client {
             }
         }
         Err(weightiest(faults.into_iter()))
-    }
-}
-
-impl Operator {
-    /// Drafts a posting that is open for `life`, and signs it. Not a stable interface.
-    ///
-    /// # Errors
-    /// Fails if the posting breaks a rule, or this identity is no operator's.
-    #[doc(hidden)]
-    pub async fn draft_posting(
-        &self,
-        notice: Notice,
-        life: Duration,
-    ) -> Result<SignedPosting, Error> {
-        let client = self.client();
-        let _ = tokio::time::timeout(BOARD_TIMEOUT, client.0.ask_roster_once()).await;
-        let life = u64::try_from(life.as_millis()).unwrap_or(u64::MAX);
-        let posting = Posting::new(&self.cluster(), (client.0.clock)(), life, notice);
-        posting.check().map_err(invalid)?;
-        let mut signed = SignedPosting::unsigned(&posting);
-        self.sign_posting(&mut signed)?;
-        Ok(signed)
-    }
-
-    /// Adds this operator's signature to a posting. Not a stable interface.
-    ///
-    /// # Errors
-    /// Fails if this identity is no operator's.
-    #[doc(hidden)]
-    pub fn sign_posting(&self, signed: &mut SignedPosting) -> Result<(), Error> {
-        let cluster = self.cluster();
-        if !cluster.roster().is_operator(&self.identity().public()) {
-            let text = "this needs an operator's signature, and this home's key is no operator's";
-            return Err(Error::Invalid(text.into()));
-        }
-        self.sign(&mut signed.0, Label::SIG_POSTING).map_err(|e| Error::Invalid(e.to_string()))
-    }
-
-    /// Sends a posting to every node: through all coordinators, and directly where they do not
-    /// answer for a node. Not a stable interface.
-    ///
-    /// # Errors
-    /// Fails if the posting is invalid, or no node takes it.
-    #[doc(hidden)]
-    pub async fn post(&self, signed: &SignedPosting) -> Result<Posted, Error> {
-        let pool = Pool::from_roster(self.cluster().roster(), self.identity())?;
-        self.client().post_beside(signed, Some(&pool)).await
     }
 }
 

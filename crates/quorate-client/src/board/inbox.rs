@@ -2,6 +2,7 @@
 
 mod findings;
 mod listing;
+mod uses;
 
 pub use listing::PendingOrders;
 

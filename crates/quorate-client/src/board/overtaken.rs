@@ -39,7 +39,7 @@ impl Operator {
             _ => None,
         };
         let (own, mandates) = (rank(posting), self.client().mandates().await?);
-        let later = mandates.iter().filter(|status| status.is_current).find(|status| {
+        let later = mandates.iter().filter(|status| status.is_current()).find(|status| {
             let pair = own.clone().zip(rank(&status.posting));
             pair.is_some_and(|(own, other)| own.0 == other.0 && own.1 < other.1)
         });

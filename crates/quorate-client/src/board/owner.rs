@@ -1,33 +1,25 @@
 //! The rule under which no key can be used without one of its owner's nodes (`docs/owner.md`).
 
-mod checks;
 #[cfg(test)]
 mod tests;
 
-use super::{Posted, Reading};
 use crate::{
-    admin::{Finding, internal::facts},
     client::Client,
     error::Error,
-    network::api::ListedKey,
-    operator::Operator,
+    finding::Finding,
+    network::api::{ListedKey, hint::Hint},
     timing::OWNER_LOOKUP,
 };
-use quorate_board::{
-    Notice, Section, VerifiedPosting,
-    cooling::Stage,
-    owner::{self, Rule},
-};
-use quorate_control::{findings::rules, snapshot::health::Unenforced};
-use quorate_crypto::PublicKey;
-use quorate_quorum::{cooling::stages, holders::Obstacles};
+use quorate_board::{Notice, Section, VerifiedPosting, cooling::Stage, owner};
+use quorate_diagnostic::rules;
+use quorate_quorum::{board::Reading, cooling::stages, holders::Obstacles};
 use quorate_recovery::last_recovery;
 use quorate_rpc::Fault;
 use quorate_types::{
-    Cluster, Hash, NodeIndex, Roster,
-    owner::{FEWEST_OWN, OwnNodes},
+    Cluster, Committee, Hash, NodeIndex, Roster,
+    owner::{FEWEST_OWN, OwnNodes, OwnerError},
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The owner's rule, with the nodes' signed word on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,9 +40,62 @@ impl OwnerRule {
     /// alone. The keys are a coordinator's unverified list.
     #[must_use]
     pub fn findings(&self, roster: &Roster, keys: &[ListedKey]) -> Vec<Finding> {
-        let lacking = [Unenforced::Owner(self.lacking.clone())];
-        let keys = facts::keys(keys, &Obstacles::NONE);
-        Finding::list(rules::owner(&self.nodes, roster, &lacking, &keys))
+        let served = keys.iter().filter(|key| key.is_expected(&Obstacles::NONE));
+        let versions = served.flat_map(|key| {
+            key.versions(&Obstacles::NONE).into_iter().map(|version| {
+                let members = version.holders.serving().chain(version.holders.missing());
+                (key.name.as_str(), version.threshold as usize, members.collect())
+            })
+        });
+        Finding::list(rules::owner(&self.nodes, roster, &self.lacking, versions))
+    }
+
+    /// Returns the own nodes that do not obey, if the others are too few to stop every key.
+    /// Not a stable interface.
+    #[doc(hidden)]
+    pub fn awaited(
+        &self,
+        roster: &Roster,
+        obeys: impl Fn(NodeIndex) -> bool,
+    ) -> Option<Vec<NodeIndex>> {
+        let (obeying, others): (Vec<_>, Vec<_>) =
+            self.nodes.own(roster).into_iter().partition(|node| obeys(*node));
+        (obeying.len() < self.nodes.blocking(roster)).then_some(others)
+    }
+
+    /// Words the refusal of `threshold` of `size` on these nodes, with the nearest shape that would do.
+    pub(crate) fn refusal(
+        &self,
+        roster: &Roster,
+        error: &OwnerError,
+        shape: (usize, usize),
+        nodes: &[NodeIndex],
+    ) -> String {
+        match self.nodes.nearest(roster, shape, nodes) {
+            Some(nearest) if !matches!(error, OwnerError::Seats(_)) => {
+                let (t, n) = (nearest.threshold(), nearest.size());
+                let nodes: Vec<String> = nearest.indices().map(|node| node.to_string()).collect();
+                format!(
+                    "{error}; the nearest shape that keeps it is {t} of {n}: --threshold {t} \
+                     --committee {}",
+                    nodes.join(",")
+                )
+            }
+            _ => error.to_string(),
+        }
+    }
+
+    /// Returns why a version must not get a committee. `before` is its present one.
+    pub(crate) fn objection(
+        &self,
+        roster: &Roster,
+        before: Option<&Committee>,
+        next: &Committee,
+    ) -> Option<String> {
+        let own = &self.nodes;
+        let error = before.map_or_else(|| own.check(next), |b| own.check_move(b, next)).err()?;
+        let nodes: Vec<NodeIndex> = next.indices().collect();
+        Some(self.refusal(roster, &error, (next.threshold().as_usize(), next.size()), &nodes))
     }
 }
 
@@ -107,40 +152,6 @@ impl Client {
         let enforces = |node: &NodeIndex| views.get(node).is_some_and(|view| view.posting == order);
         let (enforced_by, lacking) = reading.by.keys().copied().partition(enforces);
         Some(OwnerRule { order, nodes: own_nodes(&cluster, &posting)?, enforced_by, lacking })
-    }
-}
-
-impl Operator {
-    /// Signs and posts the rule that names the own nodes by their identities. No key may then have a
-    /// lower `threshold`, and the roster has fewer outside nodes than that. The rule needs a quorum's
-    /// signatures, and waits for any cooling-off if it replaces another.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`] if the roster cannot keep the rule; fails if no node takes it.
-    pub async fn name_own_nodes(
-        &self,
-        own: &[PublicKey],
-        threshold: u16,
-        life: Duration,
-    ) -> Result<Posted, Error> {
-        let rule = Rule::new(own.to_vec(), threshold);
-        if rule.is_end() {
-            return Err(Error::Invalid("the owner's rule names no node".into()));
-        }
-        let signed = self.draft_posting(Notice::OwnerRule(rule.clone()), life).await?;
-        match checks::rule_objection(&self.cluster(), &rule) {
-            Some(objection) => Err(Error::Invalid(objection)),
-            None => self.post(&signed).await,
-        }
-    }
-
-    /// Signs and posts the end of the owner's rule. It needs a quorum's signatures, and waits for any
-    /// cooling-off.
-    ///
-    /// # Errors
-    /// Fails if no node takes it.
-    pub async fn end_owner_rule(&self, life: Duration) -> Result<Posted, Error> {
-        self.post(&self.draft_posting(Notice::OwnerRule(Rule::default()), life).await?).await
     }
 }
 

@@ -2,9 +2,9 @@
 //! Python package are tested against them. The names are stable; the items are not a stable
 //! interface.
 
-pub use quorate_control::diagnostic::{Advice, Code, Diagnostic};
+pub use quorate_diagnostic::{Advice, Code, Diagnostic};
 
-use quorate_control::diagnostic::{
+use quorate_diagnostic::{
     Advice::{Manual, Run},
     Severity,
 };

@@ -7,7 +7,7 @@ use super::{
     refusal,
     released::MissingCause,
 };
-use quorate_control::diagnostic::Field;
+use quorate_diagnostic::Field;
 use quorate_rpc::{Fault, FaultKind, reason::Reason};
 use quorate_types::{RefusalReason, Unapproved, Why};
 

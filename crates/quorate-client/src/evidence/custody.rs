@@ -2,7 +2,9 @@
 //! and the ages of identities.
 
 mod canaries;
+mod exports;
 mod identities;
+mod proofs;
 mod reports;
 
 pub use identities::{Identities, Lack, NodeIdentity, OpenRenewal};
@@ -12,14 +14,9 @@ pub use quorate_types::{
     Exposure, KeyCustody, LegalProcess, VerifiedCanary, VerifiedStatement,
 };
 
-use crate::{
-    client::Client, error::Error, network::failover::first_success, operator::Operator,
-    timing::SHARE_PROOF_TIMEOUT,
-};
-use quorate_quorum::share_audit::{Carrier, ShareAuditor};
+use crate::{client::Client, error::Error};
 use quorate_rpc::{Deadline, v1::AttestRequest};
-use quorate_types::{Cluster, Format, KeyName, custody::challenge, roster::MAX_NODES};
-use std::sync::Arc;
+use quorate_types::{Cluster, Format, custody::challenge, roster::MAX_NODES};
 
 /// Evidence of who holds a key.
 impl Client {
@@ -94,32 +91,5 @@ impl Client {
         legal: &[String],
     ) -> CustodyStatement {
         CustodyStatement::sign(custody, uses, legal, &self.0.identity)
-    }
-}
-
-impl Operator {
-    /// Has every member prove that its disk holds its share of one key, or of all keys. The proofs
-    /// are verified here. Each node rereads its whole store for this call.
-    ///
-    /// # Errors
-    /// [`Error::Party`] if no node answers. Lost shares and silent nodes are part of the result.
-    pub async fn prove_shares(&self, key: Option<&KeyName>) -> Result<ShareAudit, Error> {
-        self.client().refresh_roster().await?;
-        let audit = first_success(
-            self.links().coordinators.clone(),
-            |_| true,
-            |coordinator| async move {
-                let relay = Arc::clone(&coordinator);
-                // The coordinator only relays queries and reports. The auditor runs here.
-                let carrier: Carrier = Arc::new(move |node, query| {
-                    let relay = Arc::clone(&relay);
-                    let deadline = Deadline::after(SHARE_PROOF_TIMEOUT);
-                    Box::pin(async move { relay.ask_shares(node, &query, deadline).await })
-                });
-                let audit = ShareAuditor::new(self.cluster(), carrier, key.cloned()).run().await;
-                audit.map_err(|fault| Error::party(coordinator.party(), fault))
-            },
-        );
-        audit.await.map_err(|error| self.explain_outage(error))
     }
 }

@@ -38,7 +38,7 @@ impl Operator {
     /// [`Error::Party`], [`Error::Verification`]; [`Error::Invalid`] for an unknown node.
     pub async fn log_tail(&self, node: NodeIndex, count: u32) -> Result<LogTail, Error> {
         let count = if count == 0 { USUAL_COUNT } else { count.min(MAX_COUNT) };
-        self.try_newer_roster().await;
+        self.reader.try_newer_roster().await;
         let logs = self.logs();
         let tail = match logs.state(node).await {
             Ok(view) => self.proven_tail(&logs, &view, count).await,
@@ -47,7 +47,7 @@ impl Operator {
             }
             Err(error) => Err(error),
         };
-        tail.map_err(|error| self.explain_outage(error))
+        tail.map_err(|error| self.reader.explain_outage(error))
     }
 
     /// Reads a log after `party` has claimed that it, or the node, lacks the service `Log`.

@@ -2,6 +2,7 @@
 
 mod backups;
 mod coordinator;
+pub(crate) mod hint;
 mod history;
 mod listed;
 mod nodes;

@@ -87,7 +87,9 @@ impl Observer<'_> {
             inventory.versions.get(name).and_then(|held| held.get(version)).map_or(0, BTreeSet::len)
         };
         let mut births = Vec::new();
-        for (version, birth) in self.operator.unlisted_births(orders, |v| holders(v) > 0).await {
+        for (version, birth) in
+            self.operator.reader.unlisted_births(orders, |v| holders(v) > 0).await
+        {
             match birth {
                 // One node may lie about a version that is destroyed.
                 Err(Error::UnknownKey { .. }) if holders(&version) == 1 => {}

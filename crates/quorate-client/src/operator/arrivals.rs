@@ -100,10 +100,10 @@ impl Operator {
         cursor: &'a mut OrderCursor,
     ) -> BoxFuture<'a, Result<Vec<VerifiedOrder>, Error>> {
         Box::pin(async move {
-            self.client.0.ask_roster_once().await?;
+            self.client().0.ask_roster_once().await?;
             cursor.follow(&self.cluster());
             let mut pass = cursor.pass.take().unwrap_or_else(|| Pass {
-                begun: (self.client.0.clock)().0,
+                begun: (self.client().0.clock)().0,
                 open: self.cluster().roster().nodes.iter().map(|n| n.index.get().into()).collect(),
                 is_complete: true,
                 rounds: 0,
@@ -134,7 +134,7 @@ impl Operator {
         mut missing: BTreeSet<u32>,
         cursor: &OrderCursor,
     ) -> Result<Vec<(Arrived, Vec<VerifiedOrder>)>, Error> {
-        let links = self.links();
+        let links = self.reader.links();
         let mut pages = Vec::new();
         let mut failures = Failures::default();
         for (_, party) in links.detour.in_turn(&links.orders) {
@@ -154,7 +154,7 @@ impl Operator {
                 Vec::new()
             });
             for page in arrived {
-                match self.receive_orders(&party.party, &page.orders).await {
+                match self.reader.receive_orders(&party.party, &page.orders).await {
                     Ok(orders) if missing.remove(&page.node) => pages.push((page, orders)),
                     Ok(_) => {}
                     Err(error) => failures.add(error),

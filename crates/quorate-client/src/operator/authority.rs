@@ -63,7 +63,7 @@ impl Operator {
     /// Returns whether orders go to one node alone.
     #[must_use]
     pub fn is_single_node(&self) -> bool {
-        self.parties.is_single_node()
+        self.reader.parties().is_single_node()
     }
 
     /// Asks one node or all, and keeps the answers that nodes of the newest roster have signed.
@@ -72,7 +72,11 @@ impl Operator {
         about: About,
         only: Option<NodeIndex>,
     ) -> Result<Answers<T>, Error> {
-        self.client.0.ask_roster_once().await.or_else(|e| e.is_denied().then_some(()).ok_or(e))?;
+        self.client()
+            .0
+            .ask_roster_once()
+            .await
+            .or_else(|e| e.is_denied().then_some(()).ok_or(e))?;
         let is_long = about.reads_all_keys();
         let query = Query { nonce: rand::random(), about }.to_bytes();
         let response = self.relay(&query, only, is_long).await?;
@@ -103,16 +107,17 @@ impl Operator {
             return Ok(pool.ask_authority(&nodes, query, Deadline::after(patience)).await);
         }
         let node = only.map_or(0, |node| node.get().into());
-        self.ask_parties(|api| async move {
-            let request = AskNodesRequest { query: query.to_vec(), node };
-            let asked = api.ask_nodes(request, Deadline::after(CALL_TIMEOUT)).await;
-            asked.map_err(|fault| Error::party(&api.party, explain(fault)))
-        })
-        .await
+        self.reader
+            .ask_parties(|api| async move {
+                let request = AskNodesRequest { query: query.to_vec(), node };
+                let asked = api.ask_nodes(request, Deadline::after(CALL_TIMEOUT)).await;
+                asked.map_err(|fault| Error::party(&api.party, explain(fault)))
+            })
+            .await
     }
 
     pub(super) fn own_pool(&self) -> Result<Pool, Error> {
-        Ok(Pool::from_roster(self.cluster().roster(), &self.identity)?)
+        Ok(Pool::from_roster(self.cluster().roster(), self.identity())?)
     }
 
     /// Returns the valid orders that came along with answers, by hash.

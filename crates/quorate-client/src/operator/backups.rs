@@ -16,9 +16,10 @@ impl Operator {
         renew: bool,
         key: Option<&KeyName>,
     ) -> Result<BackupStatus, Error> {
-        self.ask_coordinators(|coordinator| async move {
-            coordinator.backup_status(renew, key, Deadline::after(CALL_TIMEOUT)).await
-        })
-        .await
+        self.reader
+            .ask_coordinators(|coordinator| async move {
+                coordinator.backup_status(renew, key, Deadline::after(CALL_TIMEOUT)).await
+            })
+            .await
     }
 }

@@ -43,12 +43,12 @@ impl Operator {
         // With the full roster, any coordinator at a configured address would pass for this one.
         let alone =
             Roster { coordinators: vec![coordinator.clone()], ..self.cluster().roster().clone() };
-        let lookout = &self.client.0.routes.lookout;
-        let mut routes = CoordinatorTransport::watched(&self.identity, &alone, &[], lookout)?;
-        let configured = self.parties.endpoints();
+        let lookout = &self.client().0.routes.lookout;
+        let mut routes = CoordinatorTransport::watched(self.identity(), &alone, &[], lookout)?;
+        let configured = self.reader.parties().endpoints();
         if !configured.is_empty() {
             routes.extend(CoordinatorTransport::watched(
-                &self.identity,
+                self.identity(),
                 &alone,
                 configured,
                 lookout,

@@ -1,7 +1,8 @@
 //! Unverified lists of keys, and the verified records of single keys.
 
-use super::{Operator, paging::EmptyPages};
+use super::Operator;
 use crate::{
+    chains::paging::EmptyPages,
     error::Error,
     key::Key,
     network::api::{CoordinatorTransport, KeySummary, ListedKey, Surveyed, summaries},
@@ -25,7 +26,9 @@ impl Operator {
     /// # Errors
     /// [`Error::Party`].
     pub async fn listed_keys(&self) -> Result<Vec<ListedKey>, Error> {
-        self.ask_coordinators(|coordinator| async move { all_keys(&coordinator).await }).await
+        self.reader
+            .ask_coordinators(|coordinator| async move { all_keys(&coordinator).await })
+            .await
     }
 
     /// Lists up to `limit` matching keys whose names follow `after`, sorted by name and unverified.
@@ -53,10 +56,11 @@ impl Operator {
         after: &str,
         limit: usize,
     ) -> Result<(Vec<ListedKey>, Option<String>), Error> {
-        self.ask_coordinators(|coordinator| async move {
-            keys_where(&coordinator, wanted, after, limit).await
-        })
-        .await
+        self.reader
+            .ask_coordinators(|coordinator| async move {
+                keys_where(&coordinator, wanted, after, limit).await
+            })
+            .await
     }
 
     /// Fetches, verifies and pins the record of a key's newest version.
@@ -64,7 +68,7 @@ impl Operator {
     /// # Errors
     /// The same as for [`Client::key`](crate::Client::key).
     pub async fn key_record(&self, name: &str) -> Result<VerifiedKey, Error> {
-        Ok(self.client.key_record(name).await?.verified().clone())
+        Ok(self.client().key_record(name).await?.verified().clone())
     }
 
     /// Fetches a key's newest version with its current epoch from the nodes, and pins it.
@@ -72,7 +76,7 @@ impl Operator {
     /// # Errors
     /// The same as for [`Client::key`](crate::Client::key).
     pub async fn key_in_force(&self, name: &KeyName) -> Result<Key, Error> {
-        self.client.0.newest_key(name, true).await
+        self.client().0.newest_key(name, true).await
     }
 
     /// Fetches one version of a key with its current epoch from the nodes, and pins it.
@@ -84,7 +88,7 @@ impl Operator {
         name: &KeyName,
         version: KeyVersion,
     ) -> Result<Key, Error> {
-        self.client.0.fetch_key(name, Some(version), true).await
+        self.client().0.fetch_key(name, Some(version), true).await
     }
 
     /// Fetches all versions of a key with their current epochs from the nodes, and pins them. The
@@ -93,7 +97,7 @@ impl Operator {
     /// # Errors
     /// The same as for [`Client::key`](crate::Client::key).
     pub async fn versions_in_force(&self, name: &KeyName) -> Result<Vec<Key>, Error> {
-        self.client.0.versions_in_force(name).await
+        self.client().0.versions_in_force(name).await
     }
 
     /// Fetches the verified state of a key, with the nodes' reports about it.
@@ -101,7 +105,7 @@ impl Operator {
     /// # Errors
     /// The same as for [`Client::key_state`](crate::Client::key_state).
     pub async fn key_state(&self, name: &KeyName) -> Result<KeyState, Error> {
-        self.client.0.key_state(name).await
+        self.client().0.key_state(name).await
     }
 
     /// Asks each node what it holds of a key version. Returns unverified, canonical
@@ -110,10 +114,11 @@ impl Operator {
     /// # Errors
     /// [`Error::Party`].
     pub async fn survey(&self, name: &KeyName, version: KeyVersion) -> Result<Surveyed, Error> {
-        self.ask_coordinators(|coordinator| async move {
-            coordinator.survey(name, version.get(), Deadline::after(CALL_TIMEOUT)).await
-        })
-        .await
+        self.reader
+            .ask_coordinators(|coordinator| async move {
+                coordinator.survey(name, version.get(), Deadline::after(CALL_TIMEOUT)).await
+            })
+            .await
     }
 }
 

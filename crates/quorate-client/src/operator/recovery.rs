@@ -14,19 +14,23 @@ impl Operator {
     /// # Errors
     /// Fails if the newest roster cannot be fetched.
     pub async fn registers(&self) -> Result<Registers, Error> {
-        self.client.0.ask_roster_once().await.or_else(|e| e.is_denied().then_some(()).ok_or(e))?;
+        self.client()
+            .0
+            .ask_roster_once()
+            .await
+            .or_else(|e| e.is_denied().then_some(()).ok_or(e))?;
         let call = |node, call| async move { self.call_node(node, &call).await };
         Ok(Registers::read(&self.cluster(), Papers::default(), rand::random(), call).await)
     }
 
     /// Returns whether this operator uses no coordinator.
     pub(crate) fn is_direct(&self) -> bool {
-        self.parties.is_direct()
+        self.reader.parties().is_direct()
     }
 
     /// Returns whether this operator calls the roster's coordinators.
     pub(crate) fn asks_coordinators(&self) -> bool {
-        self.parties.coordinators_asked(self.cluster().roster()).is_some()
+        self.reader.parties().coordinators_asked(self.cluster().roster()).is_some()
     }
 
     /// Makes one call to one node, through each coordinator in turn. The fault is unsigned.
@@ -37,7 +41,7 @@ impl Operator {
             return parse(&pool.call_node(node, call, Deadline::after(CALL_TIMEOUT)).await?);
         }
         let mut failure = None;
-        let links = self.links();
+        let links = self.reader.links();
         for (position, party) in links.detour.in_turn(&links.orders) {
             let request = RecoveryRequest { node: node.get().into(), call: call.clone() };
             match party.call_node(request, Deadline::after(CALL_TIMEOUT)).await {

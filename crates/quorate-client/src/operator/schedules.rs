@@ -55,8 +55,8 @@ impl Operator {
     /// As [`Self::schedules`].
     #[doc(hidden)]
     pub async fn schedule_ends(&self, scope: ScheduleScope<'_>) -> Result<Vec<ScheduleEnd>, Error> {
-        self.client.0.ask_roster_once().await?;
-        self.ask_parties(|party| async move { self.fetch_ends(&party, scope).await }).await
+        self.client().0.ask_roster_once().await?;
+        self.reader.ask_parties(|party| async move { self.fetch_ends(&party, scope).await }).await
     }
 
     async fn fetch_ends(
@@ -101,8 +101,10 @@ impl Operator {
     /// [`Error::Party`]; [`Error::Verification`] if an order does not verify or fit its entry.
     #[doc(hidden)]
     pub async fn schedules(&self, scope: ScheduleScope<'_>) -> Result<Vec<ListedSchedule>, Error> {
-        self.client.0.ask_roster_once().await?;
-        self.ask_parties(|party| async move { self.fetch_schedules(&party, scope).await }).await
+        self.client().0.ask_roster_once().await?;
+        self.reader
+            .ask_parties(|party| async move { self.fetch_schedules(&party, scope).await })
+            .await
     }
 
     async fn fetch_schedules(

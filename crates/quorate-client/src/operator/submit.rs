@@ -8,6 +8,7 @@ use crate::{
         api::{Ended, Owner, Progress},
         failover::Failures,
     },
+    proposals::version::draft,
     timing::{CEREMONY_TIMEOUT, now},
     transfer::import::{ImportError, OwnedKey},
 };
@@ -15,8 +16,8 @@ use quorate_board::cooling::Announcement;
 use quorate_quorum::cooling::must_wait;
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
-    Action, Cluster, DealRequest, Format, Hash, KeyRecord, Millis, NodeIndex, Order, Roster,
-    SignedOrder, VerifiedEpoch, VerifiedKey, VerifiedOrder,
+    Action, DealRequest, Format, Hash, KeyRecord, NodeIndex, Order, Roster, SignedOrder,
+    VerifiedEpoch, VerifiedKey, VerifiedOrder,
 };
 use std::time::Duration;
 
@@ -80,11 +81,11 @@ impl Operator {
         key: &OwnedKey,
         mut progress: impl FnMut(&Progress) + Send,
     ) -> Result<CarriedOut, Error> {
-        self.client.0.ask_roster_once().await?;
+        self.client().0.ask_roster_once().await?;
         let verified = VerifiedOrder::verify(&self.cluster(), order)?;
         // `deal` checks this too, but only after the nodes have started a ceremony.
         let import = verified.import().ok_or(ImportError::Action)?;
-        if import.dealer != self.identity.public() {
+        if import.dealer != self.identity().public() {
             return Err(ImportError::Dealer.into());
         }
         if key.public_key(import.create.suite)? != import.public_key {
@@ -92,7 +93,7 @@ impl Operator {
         }
         let mut owner = |request: &[u8]| {
             let request = DealRequest::from_bytes(request)?;
-            Ok(key.deal(&verified, &request, &self.identity)?.to_bytes())
+            Ok(key.deal(&verified, &request, self.identity())?.to_bytes())
         };
         self.carry_out(order, &mut progress, Some(&mut owner)).await
     }
@@ -103,7 +104,7 @@ impl Operator {
         progress: &mut (dyn FnMut(&Progress) + Send),
         mut owner: Option<&mut Owner<'_>>,
     ) -> Result<CarriedOut, Error> {
-        self.client.0.ask_roster_once().await?;
+        self.client().0.ask_roster_once().await?;
         self.keep_withdrawal(order);
         *quorate_host::sync::lock(&self.basis) = None;
         // Nodes check this too. Here a missing signature gets a precise error without a call.
@@ -116,10 +117,10 @@ impl Operator {
         // submits it.
         let awaits_owner = verified.import().is_some() && owner.is_none();
         let runs_ceremony =
-            verified.terms().is_some() && !awaits_owner && !self.parties.is_single_node();
+            verified.terms().is_some() && !awaits_owner && !self.reader.parties().is_single_node();
         // This is not `first_success`, because every attempt borrows the callbacks mutably.
         let mut failures = Failures::default();
-        let links = self.links();
+        let links = self.reader.links();
         for (position, party) in links.detour.in_turn(&links.submissions) {
             let deadline = Deadline::after(time_limit);
             let owner = owner.as_mut().map(|owner| &mut **owner as &mut Owner<'_>);
@@ -147,7 +148,7 @@ impl Operator {
                 Err(Ended::Import(error)) => failures.add(error.into()),
             }
         }
-        Err(self.explain_outage(failures.into_error()))
+        Err(self.reader.explain_outage(failures.into_error()))
     }
 
     /// Verifies the result of a ceremony that `party` reported as done.
@@ -186,7 +187,7 @@ impl Operator {
         if key.verified().order().hash() != order.hash() {
             return Err(Error::coordinator(party, "made the key under another order"));
         }
-        let created = self.client.0.pin_created(party, key).await?.verified().clone();
+        let created = self.client().0.pin_created(party, key).await?.verified().clone();
         Ok(CarriedOut::Born(Box::new(created)))
     }
 
@@ -204,31 +205,6 @@ impl Operator {
         let message = if last.message.is_empty() { &unexplained } else { &last.message };
         Error::ceremony(message, &node_refs(cluster.roster(), &last.waiting_for))
     }
-}
-
-/// Creates an unsigned order. The random `nonce` gives two otherwise equal orders different hashes.
-/// A creation whose `q` is below its number of members allows absences, and says so in the nonce.
-#[must_use]
-pub fn draft(
-    cluster: &Cluster,
-    action: Action,
-    predecessor: Hash,
-    issued_at: Millis,
-    life: Duration,
-    nonce: [u8; 32],
-) -> Order {
-    let mut order = Order {
-        fingerprint: *cluster.fingerprint(),
-        roster_version: cluster.roster().version,
-        roster_hash: cluster.roster_hash(),
-        issued_at,
-        expires_at: issued_at.plus(u64::try_from(life.as_millis()).unwrap_or(u64::MAX)),
-        nonce,
-        predecessor,
-        action,
-    };
-    quorate_types::absence::allow(&mut order);
-    order
 }
 
 fn node_refs(roster: &Roster, indices: &[NodeIndex]) -> Vec<NodeRef> {

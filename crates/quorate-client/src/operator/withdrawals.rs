@@ -7,7 +7,7 @@ use quorate_types::{Format, Order, SignedOrder, VerifiedOrder, order::order_hash
 impl Operator {
     /// Removes the home's partly signed copies of orders that this operator has taken back.
     pub(crate) fn forget_withdrawals(&self, orders: &[SignedOrder]) {
-        let Some(home) = &self.client.0.home else { return };
+        let Some(home) = &self.client().0.home else { return };
         for order in orders {
             forget_partial(
                 home.written_dir(),
@@ -20,7 +20,7 @@ impl Operator {
     /// failure is only logged, since it must not delay the withdrawal. Not a stable interface.
     #[doc(hidden)]
     pub fn keep_withdrawal(&self, signed: &SignedOrder) {
-        let Some(home) = &self.client.0.home else { return };
+        let Some(home) = &self.client().0.home else { return };
         if !Order::from_bytes(&signed.0.body).is_ok_and(|order| is_withdrawal(&order)) {
             return;
         }

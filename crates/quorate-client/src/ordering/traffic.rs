@@ -1,8 +1,8 @@
 //! Reads recent requests for the replay of a restriction: the newest first, and within a time limit.
 
 use crate::{
-    client::Client,
     evidence::audit::{Outcome, UseFilter},
+    operator::Operator,
     timing::REPLAY_LIMIT,
 };
 use futures_util::future::join_all;
@@ -15,12 +15,12 @@ use tokio::time::timeout;
 /// The uses on the first page, which is small so that a busy machine shows some.
 const FIRST_PAGE: usize = 100;
 
-impl Client {
-    /// Returns a replay with the requests that this client may see. It cannot fail, but says what it
+impl Operator {
+    /// Returns a replay with the requests that this home may see. It cannot fail, but says what it
     /// lacks. Not a stable interface.
     #[doc(hidden)]
     pub async fn replay(&self, mut replay: Replay) -> Replay {
-        if !self.cluster().roster().is_operator(&self.identity()) {
+        if !self.cluster().roster().is_operator(&self.identity().public()) {
             replay.gaps.insert("only operators see the requests of all clients".into());
         }
         let (searches, shared) = (replay.searches(), Mutex::new(replay));
@@ -56,7 +56,7 @@ impl Client {
         }
         let mut size = FIRST_PAGE;
         loop {
-            let page = self.last_uses(&filter, size).await;
+            let page = self.client().last_uses(&filter, size).await;
             let mut replay = sync::lock(replay);
             let mut page = match page {
                 Ok(page) => page,

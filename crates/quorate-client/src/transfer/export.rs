@@ -1,11 +1,9 @@
-//! The recipient's side of an export, and the history of a key's exports.
+//! The recipient's side of an export.
 
 pub use crate::network::api::SealedShares;
 
 use crate::{
-    client::Client,
     error::{Error, NodeRef},
-    key::Key,
     network::failover::Failures,
     operator::Operator,
     timing::EXPORT_TIMEOUT,
@@ -15,26 +13,9 @@ use quorate_crypto::{
     sharing::{CombineError, CommitmentsError, reconstruct},
 };
 use quorate_rpc::Deadline;
-use quorate_types::{
-    Cluster, Format, NodeIndex, SealedShare, SignedOrder, VerifiedEpoch, VerifiedOrder,
-    export::MAX_EXPORTS,
-};
+use quorate_types::{Cluster, NodeIndex, SealedShare, SignedOrder, VerifiedEpoch, VerifiedOrder};
 use std::collections::BTreeMap;
 use thiserror::Error;
-
-impl SealedShares {
-    /// Adds another party's response.
-    fn merge(&mut self, mut other: Self) {
-        // Differing shares of one node are all kept, since none is verified yet.
-        other.shares.retain(|share| !self.shares.contains(share));
-        self.shares.append(&mut other.shares);
-        // A node is missing only if no party delivered its share.
-        other.failures.retain(|(node, _)| {
-            !self.shares.iter().any(|share| u32::from(share.scope.node.get()) == *node)
-        });
-        self.failures = other.failures;
-    }
-}
 
 /// A key that was reconstructed from its shares. It is wiped on drop and never printed.
 #[derive(Debug)]
@@ -220,64 +201,27 @@ impl Operator {
         VerifiedOrder::verify(&self.cluster(), order)?;
         let mut merged: Option<SealedShares> = None;
         let mut failures = Failures::default();
-        for party in &self.links().orders {
+        for party in &self.reader.links().orders {
             match party.export(order, Deadline::after(EXPORT_TIMEOUT)).await {
                 // `merged` stays `None` only if no party has answered.
-                Ok(received) => merged.get_or_insert_default().merge(received),
+                Ok(received) => merge(merged.get_or_insert_default(), received),
                 Err(fault) => failures.add(Error::party(&party.party, fault)),
             }
         }
-        merged.ok_or_else(|| self.explain_outage(failures.into_error()))
+        merged.ok_or_else(|| self.reader.explain_outage(failures.into_error()))
     }
 }
 
-/// The history of a key's exports.
-impl Client {
-    /// Fetches all orders that ever exported a key version, oldest first. Asks every reachable
-    /// party, so that an export stays hidden only if all of them withhold it.
-    ///
-    /// # Errors
-    /// [`Error::Party`] if no party answers.
-    pub async fn exports(&self, key: &Key) -> Result<Vec<VerifiedOrder>, Error> {
-        let mut orders = BTreeMap::new();
-        let mut has_response = false;
-        let mut failures = Failures::default();
-        for route in self.0.routes.in_order() {
-            let transport = route.transport();
-            let deadline = Deadline::after(self.0.timeout);
-            // `true` bypasses the coordinator's cache, which may be older than an export.
-            let records =
-                transport.key(key.name().clone(), Some(key.version()), true, deadline).await;
-            match records {
-                Ok(records) => {
-                    has_response = true;
-                    for bytes in records.iter().flat_map(|r| r.exports.iter().take(MAX_EXPORTS)) {
-                        if let Some(order) = export_order(&self.cluster(), bytes, key) {
-                            // The map sorts the orders by time, and drops those that several
-                            // parties sent.
-                            orders.insert((order.order().issued_at, order.hash()), order);
-                        }
-                    }
-                }
-                Err(fault) => {
-                    let error = Error::party(&transport.party(), fault);
-                    failures.add(error);
-                }
-            }
-        }
-        if !has_response {
-            return Err(self.0.explain_outage(failures.into_error()));
-        }
-        Ok(orders.into_values().collect())
-    }
-}
-
-/// Returns the order if it verifies and opens an export of this key version.
-fn export_order(cluster: &Cluster, bytes: &[u8], key: &Key) -> Option<VerifiedOrder> {
-    let order = VerifiedOrder::verify(cluster, &SignedOrder::from_bytes(bytes).ok()?).ok()?;
-    // An order without a recipient closes an export.
-    let export = order.export().filter(|export| export.recipient().is_some())?;
-    ((&export.name, export.version) == (key.name(), key.version())).then_some(order)
+/// Adds another party's response to those that are merged.
+fn merge(merged: &mut SealedShares, mut other: SealedShares) {
+    // Differing shares of one node are all kept, since none is verified yet.
+    other.shares.retain(|share| !merged.shares.contains(share));
+    merged.shares.append(&mut other.shares);
+    // A node is missing only if no party delivered its share.
+    other.failures.retain(|(node, _)| {
+        !merged.shares.iter().any(|share| u32::from(share.scope.node.get()) == *node)
+    });
+    merged.failures = other.failures;
 }
 
 /// Returns the nodes that signed a wrong share.

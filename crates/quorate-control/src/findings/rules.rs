@@ -1,15 +1,18 @@
 //! Whether mandates, rules about approvals and the owner's rule do what they were ordered for.
 
+pub use quorate_diagnostic::rules::mandate;
+
 use super::{about_keys, about_nodes, codes, keys::is_nobody, known, node_name, some_names};
 use crate::{
-    diagnostic::{Code, Diagnostic, Field, Severity},
+    diagnostic::{Diagnostic, Field},
     snapshot::{
         HeldMandate, MandateState, Snapshot,
-        health::{KeyHealth, Misplaced, Shares, Unenforced},
+        health::{KeyHealth, Misplaced, Unenforced},
     },
 };
 use quorate_board::approvals::{Approver, Rule};
 use quorate_crypto::PublicKey;
+use quorate_diagnostic::rules::{self, about_mandate, with_grantee};
 use quorate_types::{
     Committee, Grantee, NodeIndex, Purpose, Roster, mandate::Mandate, owner::OwnNodes,
 };
@@ -31,21 +34,6 @@ pub(super) fn mandates(snapshot: &Snapshot) -> impl Iterator<Item = Diagnostic> 
             _ => found,
         }
     })
-}
-
-/// Returns what in a mandate's own state keeps its holder from creating keys, or soon will.
-#[must_use]
-pub fn mandate(terms: &Mandate, state: MandateState, used: u32) -> Option<Diagnostic> {
-    let code = match state {
-        MandateState::Unsigned => &codes::MANDATE_UNSIGNED,
-        MandateState::Stranded => &codes::MANDATE_STRANDED,
-        MandateState::Expired => &codes::MANDATE_EXPIRED,
-        MandateState::HolderRevoked => &codes::MANDATE_HOLDER_REVOKED,
-        MandateState::InForce if used >= terms.quota => &codes::MANDATE_QUOTA_FULL,
-        MandateState::InForce if u64::from(used) * 10 < u64::from(terms.quota) * 9 => return None,
-        MandateState::InForce => &codes::MANDATE_QUOTA_LOW,
-    };
-    Some(about_mandate(code, terms).with("used", used))
 }
 
 /// Finds another decision that makes a valid mandate useless.
@@ -184,38 +172,18 @@ pub fn owner(
     unenforced: &[Unenforced],
     keys: &[KeyHealth],
 ) -> Vec<Diagnostic> {
-    let lacking = unenforced.iter().find_map(|rule| {
-        let Unenforced::Owner(nodes) = rule else { return None };
-        let found = about_nodes(&codes::OWNER_RULE_UNENFORCED, nodes)?;
-        let is_own = own.own(roster).iter().any(|node| nodes.contains(node));
-        Some(if is_own { found.rated(Severity::Critical) } else { found })
+    let lacking = unenforced.iter().find_map(|rule| match rule {
+        Unenforced::Owner(nodes) if !nodes.is_empty() => Some(nodes.as_slice()),
+        _ => None,
     });
-    let broken = own.check_roster(roster).err().map(Field::detail);
-    let broken =
-        broken.map(|cause| Diagnostic::new(&codes::OWNER_RULE_BROKEN).with("cause", cause));
-    let outside: Vec<u32> = own.outside(roster).iter().map(|node| node.get().into()).collect();
-    let is_exposed =
-        |v: &Shares| v.members().filter(|n| outside.contains(n)).count() >= v.threshold;
-    let exposed = keys.iter().filter(|key| key.versions.iter().any(is_exposed));
-    let exposed = about_keys(&codes::KEY_NEEDS_NO_OWNER, exposed.map(|key| &key.name));
-    let exposed = exposed.map(|found| found.with("threshold", own.threshold()));
-    [lacking, broken, exposed].into_iter().flatten().collect()
+    let versions = keys.iter().flat_map(|key| {
+        key.versions.iter().map(|v| (key.name.as_str(), v.threshold, v.members().collect()))
+    });
+    rules::owner(own, roster, lacking.unwrap_or_default(), versions)
 }
 
 fn nodes(terms: &Mandate) -> impl Iterator<Item = NodeIndex> {
     terms.seats.iter().flat_map(|seat| seat.committee.indices())
-}
-
-fn about_mandate(code: &'static Code, terms: &Mandate) -> Diagnostic {
-    let found = Diagnostic::new(code).with("prefix", &terms.prefix).with("quota", terms.quota);
-    with_grantee(found, &terms.holder)
-}
-
-fn with_grantee(found: Diagnostic, grantee: &Grantee) -> Diagnostic {
-    match grantee {
-        Grantee::Client { name, .. } => found.with("client", name),
-        Grantee::Group(name) => found.with("group", name.to_string()),
-    }
 }
 
 pub(super) fn with_committee(found: Diagnostic, committee: &Committee) -> Diagnostic {

@@ -1,5 +1,7 @@
 //! The parts of a snapshot that are not orders about keys and clients.
 
+pub use quorate_diagnostic::rules::MandateState;
+
 use super::Snapshot;
 use crate::decision::{Decision, Stamp, Step};
 use quorate_board::{
@@ -74,18 +76,6 @@ pub struct HeldMandate {
     pub signers: Vec<PublicKey>,
     /// The keys that count against its quota.
     pub used: u32,
-}
-
-/// Whether the holder of a mandate can act, or why not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MandateState {
-    InForce,
-    Expired,
-    HolderRevoked,
-    /// A node of its committees has left the roster.
-    Stranded,
-    /// Too few of its signers are still operators.
-    Unsigned,
 }
 
 /// A freeze that some node obeys.

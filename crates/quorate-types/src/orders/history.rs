@@ -14,6 +14,10 @@ use thiserror::Error;
 /// The most topics in one call.
 pub const MAX_TOPICS: usize = 256;
 
+/// The most orders that a reader takes from one party. Not a stable interface.
+#[doc(hidden)]
+pub const MAX_READ_ORDERS: usize = 1_000_000;
+
 /// A set of orders that nodes find without reading the others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]

@@ -23,7 +23,7 @@ pub(super) struct Names {
 impl Names {
     pub(super) fn new(cx: &Context, client: &Client) -> Result<Self, Failure> {
         let may_read = cx.home()?.config().role != Role::Client;
-        let reader = may_read.then(|| client.chain_reader()).transpose()?;
+        let reader = may_read.then(|| Operator::from_client(client)).transpose()?;
         Ok(Self { reader, known: BTreeMap::new(), asked: None })
     }
 

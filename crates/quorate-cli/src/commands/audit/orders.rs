@@ -54,7 +54,7 @@ async fn select(
     if is_about_uses || !client.cluster().roster().is_operator(&client.identity()) {
         return Ok(None);
     }
-    let (operator, mut filter) = (client.chain_reader()?, HistoryFilter::default());
+    let (operator, mut filter) = (Operator::from_client(client)?, HistoryFilter::default());
     filter.topics = match (&uses.key, uses.client) {
         // No order is about both.
         (Some(_), Some(_)) => Some(Vec::new()),

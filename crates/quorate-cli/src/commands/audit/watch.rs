@@ -18,7 +18,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{
-    Client, Error, FaultKind,
+    Client, Error, FaultKind, Operator,
     audit::{Use, UseCursor, UseFilter, Uses},
     ordering::feed::{Feed, Gap},
 };
@@ -81,7 +81,11 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
     }
     let ((sender, mut ending), mut reader) = (mpsc::channel(1), JoinSet::new());
     if orders.is_some() && filter.client.is_none() && !args.filter.flagged {
-        reader.spawn(schedules::follow(client.chain_reader()?, filter.key.clone(), sender));
+        reader.spawn(schedules::follow(
+            Operator::from_client(&client)?,
+            filter.key.clone(),
+            sender,
+        ));
     }
     let (gaps, reported) = Default::default();
     let names = Names::new(cx, &client)?;

@@ -9,7 +9,7 @@ use quorate_types::Cluster;
 
 /// Asks the nodes for their backup orders, with a client's identity or an operator's.
 pub(crate) async fn read_signed(client: &Client) -> Result<Backups, Failure> {
-    Ok(Backups::read_signed(&client.chain_reader()?, &[]).await)
+    Ok(Backups::read_signed(&Operator::from_client(client)?, &[]).await)
 }
 
 /// Warns that a new key version gets into no backup.

@@ -30,7 +30,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{
-    Client, Error, Key, KeyState, VerifyingKey,
+    Client, Error, Key, KeyState, Operator, VerifyingKey,
     admin::internal::{Backups, KeyBackups},
     board::{ApprovalRule, Frozen},
     minisign,
@@ -247,7 +247,7 @@ impl ShowReport {
         args: &KeyShow,
     ) -> Result<Self, Failure> {
         let client = &reader.client;
-        let asker = client.chain_reader()?;
+        let asker = Operator::from_client(client)?;
         // A named version comes from its pin, which keeps the epoch of its last use.
         let fetch = async {
             args.version?;

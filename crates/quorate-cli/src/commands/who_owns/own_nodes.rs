@@ -9,7 +9,7 @@ use crate::{
     render::{self, version_title},
 };
 use futures_util::future::join_all;
-use quorate_client::{Client, Key, board::OwnerRule};
+use quorate_client::{Client, Key, Operator, board::OwnerRule};
 use quorate_types::{
     Action, Format, Hash, KeyName, Member, NodeIndex, Roster, VerifiedOrder,
     history::Topic,
@@ -47,7 +47,7 @@ impl Dependence {
         let rule = client.owner_rule_among(&|_| true).await?;
         let name = versions.first()?.name();
         let topics = [Topic::Key(name.clone())];
-        let mut orders = match client.chain_reader() {
+        let mut orders = match Operator::from_client(client) {
             Ok(reader) => reader.history(&topics).await.unwrap_or_default(),
             Err(_) => Vec::new(),
         };

@@ -4,7 +4,7 @@ use super::{MandateError, MandateStage, MandateStatus, Mandated};
 use crate::{
     error::{Error, kind::ErrorKind},
     network::api::Progress,
-    operator::submit::draft,
+    proposals::version::draft,
     timing::{CEREMONY_TIMEOUT, MANDATE_PAUSE},
     trust::mandated::Reports,
 };

@@ -59,7 +59,7 @@ impl Operator {
         nodes: &[NodeIndex],
     ) -> Result<BTreeMap<NodeIndex, Attested<T>>, Error> {
         let ask = |coordinator| self.reports_through::<T>(coordinator, question, nodes);
-        first_success(self.links().coordinators.clone(), |_| true, ask).await
+        first_success(self.reader.links().coordinators.clone(), |_| true, ask).await
     }
 
     async fn reports_through<T: Format>(

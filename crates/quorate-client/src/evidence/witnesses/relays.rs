@@ -50,7 +50,12 @@ impl Relays {
             ));
         }
         let nodes = Arc::new(Pool::from_roster(cluster.roster(), operator.identity())?);
-        Ok(Self { cluster, coordinators: operator.links().coordinators.clone(), nodes, timeout })
+        Ok(Self {
+            cluster,
+            coordinators: operator.reader.links().coordinators.clone(),
+            nodes,
+            timeout,
+        })
     }
 
     /// Makes a call for all nodes at once, and returns the results in the roster's order.

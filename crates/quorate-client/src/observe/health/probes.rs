@@ -57,7 +57,7 @@ impl Probes {
         status: impl Future<Output = Result<(Vec<NodeStatus>, u32), Error>>,
     ) -> Self {
         // Every look-up is about the nodes of the newest roster.
-        operator.try_newer_roster().await;
+        operator.reader.try_newer_roster().await;
         let (admin, no_filter) = (Admin::new(operator), KeyFilter::default());
         let (limit, schedules) = match depth {
             Depth::FirstKeys => (FIRST_KEYS, ScheduleScope::FirstGaps),

@@ -175,7 +175,7 @@ impl Operator {
         let (mut believed, mut held) = (BTreeMap::new(), BTreeMap::new());
         for (hash, order) in self.attached_orders(&answers) {
             let is_about = order.order().action.revises().is_some_and(|(of, _)| of == *subject);
-            if is_about && self.client.0.believes_order(&order).await? {
+            if is_about && self.client().0.believes_order(&order).await? {
                 believed.insert(hash, order);
             } else if is_about {
                 held.insert(hash, order);
@@ -306,7 +306,7 @@ impl Operator {
     /// Returns whether proof is wanted and to be had. A home that is no operator's may still write an
     /// order for operators to sign.
     pub(super) async fn may_ask_nodes(&self) -> Result<bool, Error> {
-        self.client.0.ask_roster_once().await?;
+        self.client().0.ask_roster_once().await?;
         Ok(self.reads_all() && !self.accepts_unproven())
     }
 
@@ -337,7 +337,7 @@ impl Operator {
         let Revised::Access(name) = subject else {
             return Ok((Setting::blank(subject).initial, None));
         };
-        let key = self.client.0.newest_key(name, true).await?;
+        let key = self.client().0.newest_key(name, true).await?;
         let issued_at = key.verified().order().order().issued_at;
         Ok((Action::SetAccess(SetAccess::initial(key.ordered(), issued_at)), Some(key.version())))
     }
@@ -351,7 +351,7 @@ impl Operator {
         let value = match subject {
             Revised::KeyState(name) => Action::SetKeyState(self.key_state(name).await?.state),
             Revised::Access(name) => {
-                Action::SetAccess(self.client.access(name.as_str()).await?.access)
+                Action::SetAccess(self.client().access(name.as_str()).await?.access)
             }
             Revised::Group(name) => {
                 let known = self.groups().await?.into_iter().find(|group| group.name == *name);

@@ -59,7 +59,7 @@ impl Operator {
     /// interface.
     #[doc(hidden)]
     pub fn act_as_reader(&self) {
-        self.client.0.is_reader.store(true, std::sync::atomic::Ordering::Relaxed);
+        self.client().0.is_reader.store(true, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Does [`Self::act_as_reader`] if a coordinator admits this home as a reader. Any other client keeps
@@ -69,12 +69,12 @@ impl Operator {
         if !self.reads_all() {
             self.act_as_reader();
             let is_named = self.setups().await.is_ok_and(|by| !by.is_empty());
-            self.client.0.is_reader.store(is_named, std::sync::atomic::Ordering::Relaxed);
+            self.client().0.is_reader.store(is_named, std::sync::atomic::Ordering::Relaxed);
         }
     }
 
     /// Returns whether this home asks for all that operators read.
     pub(crate) fn reads_all(&self) -> bool {
-        self.client.0.reads_all()
+        self.client().0.reads_all()
     }
 }

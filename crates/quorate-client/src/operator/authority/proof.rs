@@ -167,7 +167,7 @@ impl Operator {
         for orders in wanted.chunks(MAX_ORDERS) {
             let answers = self.ask_until_enough(orders.to_vec(), None).await?;
             let has_answered = |node| answers.by.contains_key(&node);
-            let rule = Box::pin(self.client.owner_rule_among(&has_answered)).await;
+            let rule = Box::pin(self.client().owner_rule_among(&has_answered)).await;
             for (position, order) in orders.iter().enumerate() {
                 let holds =
                     |a: &Acknowledgement| a.holds.get(position) >= Some(&Holds::Withdrawals);
@@ -262,7 +262,7 @@ impl Operator {
         }
         // A node that hangs must not delay a revocation twice.
         let has_answered = |node| answers.by.contains_key(&node);
-        let rule = Box::pin(self.client.owner_rule_among(&has_answered)).await?;
+        let rule = Box::pin(self.client().owner_rule_among(&has_answered)).await?;
         let missing = rule.awaited(roster, |node| acknowledged.contains(&node))?;
         let (own, needed) = (rule.nodes.own(roster).len(), rule.nodes.blocking(roster));
         Some(self.no_quorum(answers, &Shortfall { got: own - missing.len(), needed, missing }))

@@ -167,7 +167,7 @@ impl Operator {
             entries: kept,
             differences: Vec::new(),
         };
-        sealing.entries.extend(Box::pin(self.client.mandates_in_force(threshold)).await);
+        sealing.entries.extend(Box::pin(self.mandates_in_force(threshold)).await);
         // Former members report a moved key too, and know nothing of its later orders.
         let moved = match !silent.is_empty() && self.has_short_committee(&silent).await? {
             true => moved_versions(&reports),
@@ -229,7 +229,7 @@ impl Operator {
                 pool.put_seal(&pool.indices(), request, deadline()).await;
                 continue;
             }
-            let put = self.ask_parties(|api| async move {
+            let put = self.reader.ask_parties(|api| async move {
                 let put = api.put_seal(request.clone(), deadline()).await;
                 put.map_err(|fault| Error::party(&api.party, explain(fault)))
             });
@@ -271,7 +271,7 @@ impl Operator {
     async fn whole_seal(&self, mut seal: Seal) -> Result<Seal, Error> {
         while let Some(part) = seal.missing() {
             let known = &seal.without_pages();
-            let read = self.ask_parties(|api| async move {
+            let read = self.reader.ask_parties(|api| async move {
                 let request = SealRequest { nonce: known.nonce().to_vec(), part };
                 let bytes = api.read_seal(request, Deadline::after(CALL_TIMEOUT)).await;
                 let bytes = bytes.map_err(|fault| Error::party(&api.party, explain(fault)))?;
@@ -324,7 +324,7 @@ impl Operator {
 
     async fn has_older_coordinator(&self, probe: About) -> bool {
         let query = Query { nonce: rand::random(), about: probe }.to_bytes();
-        for api in &self.links().orders {
+        for api in &self.reader.links().orders {
             // No node has this index, so the coordinator answers at once.
             let request = AskNodesRequest { query: query.clone(), node: u32::MAX };
             let asked = api.ask_nodes(request, Deadline::after(crate::timing::PROBE_TIMEOUT)).await;

@@ -62,7 +62,7 @@ impl Ordering<'_> {
         let (client, backlog) = (self.operator.client(), filter.since.map(|since| since.0));
         let since = backlog.or(Some((client.0.clock)().0));
         Ok(Feed {
-            operator: Arc::new(client.chain_reader()?),
+            operator: Arc::new(Operator::from_client(client)?),
             filter,
             cursor: from.unwrap_or(FeedCursor { backlog, since, ..FeedCursor::default() }),
             is_watch: false,

@@ -56,7 +56,7 @@ pub(super) async fn bring_roster(
 /// Delivers the roster to every coordinator, since one that waits for the old nodes never learns it.
 /// Returns a warning for each that has not confirmed it, also if the operator has chosen other parties.
 async fn reach_coordinators(operator: &Operator) -> Vec<String> {
-    let (cluster, links) = (operator.cluster(), operator.links());
+    let (cluster, links) = (operator.cluster(), operator.reader.links());
     let (roster, later) = (cluster.roster(), cluster.chain().get(1..).unwrap_or_default());
     let calls = links.orders.iter().map(|api| api.put_roster(later, Deadline::after(CALL_TIMEOUT)));
     let mut lacking = Vec::from_iter(&roster.coordinators);

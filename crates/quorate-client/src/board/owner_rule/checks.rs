@@ -3,63 +3,12 @@
 //! Own nodes refuse them too. But they take no part in a key on outside nodes alone, and a coordinator
 //! would follow a roster that they refuse.
 
-use super::OwnerRule;
 use crate::{board::Papers, operator::Operator};
 use quorate_board::{Notice, owner::Rule};
 use quorate_types::{
-    Action, Cluster, Committee, NodeIndex, Order, PartyName, Roster, Terms,
+    Action, Cluster, Committee, Order, PartyName, Roster, Terms,
     owner::{OwnNodes, OwnerError},
 };
-
-impl OwnerRule {
-    /// Returns the own nodes that do not obey, if the others are too few to stop every key.
-    /// Not a stable interface.
-    #[doc(hidden)]
-    pub fn awaited(
-        &self,
-        roster: &Roster,
-        obeys: impl Fn(NodeIndex) -> bool,
-    ) -> Option<Vec<NodeIndex>> {
-        let (obeying, others): (Vec<_>, Vec<_>) =
-            self.nodes.own(roster).into_iter().partition(|node| obeys(*node));
-        (obeying.len() < self.nodes.blocking(roster)).then_some(others)
-    }
-
-    /// Words the refusal of `threshold` of `size` on these nodes, with the nearest shape that would do.
-    pub(crate) fn refusal(
-        &self,
-        roster: &Roster,
-        error: &OwnerError,
-        shape: (usize, usize),
-        nodes: &[NodeIndex],
-    ) -> String {
-        match self.nodes.nearest(roster, shape, nodes) {
-            Some(nearest) if !matches!(error, OwnerError::Seats(_)) => {
-                let (t, n) = (nearest.threshold(), nearest.size());
-                let nodes: Vec<String> = nearest.indices().map(|node| node.to_string()).collect();
-                format!(
-                    "{error}; the nearest shape that keeps it is {t} of {n}: --threshold {t} \
-                     --committee {}",
-                    nodes.join(",")
-                )
-            }
-            _ => error.to_string(),
-        }
-    }
-
-    /// Returns why a version must not get a committee. `before` is its present one.
-    pub(crate) fn objection(
-        &self,
-        roster: &Roster,
-        before: Option<&Committee>,
-        next: &Committee,
-    ) -> Option<String> {
-        let own = &self.nodes;
-        let error = before.map_or_else(|| own.check(next), |b| own.check_move(b, next)).err()?;
-        let nodes: Vec<NodeIndex> = next.indices().collect();
-        Some(self.refusal(roster, &error, (next.threshold().as_usize(), next.size()), &nodes))
-    }
-}
 
 impl Operator {
     /// Returns why orders, a mandate or a rule must not be signed under the owner's rule. Not a stable

@@ -3,7 +3,7 @@
 //! A code's name and subject are stable. Each entry has the usual advice, and then the named
 //! alternatives that rules choose from.
 
-use crate::diagnostic::{Advice, Code};
+use crate::{Advice, Code};
 
 /// A finding's definition.
 #[derive(Debug)]
@@ -37,7 +37,8 @@ pub fn plan_catalogue() -> impl Iterator<Item = &'static Entry> {
     remarks::ENTRIES.iter()
 }
 
-pub(super) fn nature(code: &Code) -> Option<Nature> {
+/// Returns the nature of a finding's code.
+pub fn nature(code: &Code) -> Option<Nature> {
     catalogue().find(|entry| entry.code.name == code.name).map(|entry| entry.nature)
 }
 
@@ -47,7 +48,7 @@ macro_rules! codes {
             => $advice:expr $(, $other:ident = $alternative:expr)*;
     )*})*) => {
         use super::{Entry, Nature};
-        use crate::diagnostic::{Advice::{self, Manual, Run}, Code, Severity};
+        use crate::{Advice::{self, Manual, Run}, Code, Severity};
         $($(
             pub static $id: Code = Code {
                 name: $name,

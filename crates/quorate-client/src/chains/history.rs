@@ -1,12 +1,11 @@
 //! Reads the orders of a topic, at a cost that does not grow with the other orders.
 
-use super::{Operator, paging::EmptyPages};
+use super::{ChainReader, paging::EmptyPages};
 use crate::{error::Error, network::api::OrdersApi, timing::CALL_TIMEOUT};
-use quorate_control::assemble::MAX_ORDERS;
 use quorate_rpc::{BoxFuture, Deadline, FaultKind};
 use quorate_types::{
     Millis, VerifiedOrder,
-    history::{MAX_TOPICS, Position, Topic},
+    history::{MAX_READ_ORDERS, MAX_TOPICS, Position, Topic},
 };
 use std::collections::BTreeMap;
 
@@ -22,10 +21,10 @@ pub struct HistoryBounds {
 
 /// The orders of some topics.
 #[derive(Default)]
-pub(super) struct Found {
+pub(crate) struct Found {
     orders: BTreeMap<Position, VerifiedOrder>,
     /// Whether grants may name clients that the orders about clients do not.
-    pub(super) has_unregistered: bool,
+    pub(crate) has_unregistered: bool,
 }
 
 impl Found {
@@ -35,7 +34,8 @@ impl Found {
         self.orders.extend(wanted.map(|o| (Position::new(o.order().issued_at, o.hash()), o)));
     }
 
-    pub(super) fn oldest_first(self, bounds: HistoryBounds) -> Vec<VerifiedOrder> {
+    /// Returns the orders within the bounds.
+    pub(crate) fn oldest_first(self, bounds: HistoryBounds) -> Vec<VerifiedOrder> {
         let recent =
             self.orders.into_values().filter(|o| Some(o.order().issued_at) >= bounds.since);
         let mut orders: Vec<_> = recent.take(bounds.last.unwrap_or(usize::MAX)).collect();
@@ -44,21 +44,14 @@ impl Found {
     }
 }
 
-impl Operator {
-    /// Fetches and verifies the orders that belong to any of the topics, oldest first. A client gets
-    /// those about itself and its keys. The reader cannot detect orders that a party withholds.
-    ///
-    /// # Errors
-    /// The same as for [`Operator::orders`].
-    pub async fn history(&self, topics: &[Topic]) -> Result<Vec<VerifiedOrder>, Error> {
+impl ChainReader {
+    /// Fetches and verifies the orders that belong to any of the topics, oldest first.
+    pub(crate) async fn history(&self, topics: &[Topic]) -> Result<Vec<VerifiedOrder>, Error> {
         self.history_within(topics, HistoryBounds::default()).await
     }
 
-    /// Fetches the newest part of [`Operator::history`], and reads no further.
-    ///
-    /// # Errors
-    /// The same as for [`Operator::orders`].
-    pub fn history_within<'a>(
+    /// Fetches the newest part of [`Self::history`], and reads no further.
+    pub(crate) fn history_within<'a>(
         &'a self,
         topics: &'a [Topic],
         bounds: HistoryBounds,
@@ -68,7 +61,7 @@ impl Operator {
                 Some(found) => found,
                 None => {
                     let mut found = Found::default();
-                    found.add(self.orders().await?, topics);
+                    found.add(self.listed_orders(false).await?, topics);
                     found
                 }
             };
@@ -77,7 +70,7 @@ impl Operator {
     }
 
     /// Reads topics from the nodes' index. Returns `None` if only the list of all orders can answer.
-    pub(super) fn indexed<'a>(
+    pub(crate) fn indexed<'a>(
         &'a self,
         topics: &'a [Topic],
         bounds: HistoryBounds,
@@ -110,7 +103,8 @@ impl Operator {
     /// may read only a part.
     fn needs_list(&self, error: &Error) -> bool {
         matches!(error, Error::Party { fault, .. } if fault.kind == FaultKind::Unimplemented)
-            || (error.is_denied() && !self.cluster().roster().is_operator(&self.identity.public()))
+            || (error.is_denied()
+                && !self.client.cluster().roster().is_operator(&self.client.identity()))
     }
 
     async fn read_pages(
@@ -139,8 +133,8 @@ impl Operator {
             if after.is_none() || (end.is_some() && after >= end) {
                 break;
             }
-            if found.orders.len() >= MAX_ORDERS {
-                let offence = format!("lists more than {MAX_ORDERS} orders: no more are read");
+            if found.orders.len() >= MAX_READ_ORDERS {
+                let offence = format!("lists more than {MAX_READ_ORDERS} orders: no more are read");
                 return Err(Error::coordinator(&party.party, offence));
             }
         }

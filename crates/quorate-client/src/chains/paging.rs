@@ -4,11 +4,11 @@ use crate::error::Error;
 
 /// The number of empty pages that a party has sent for one list.
 #[derive(Default)]
-pub(super) struct EmptyPages(usize);
+pub(crate) struct EmptyPages(usize);
 
 impl EmptyPages {
     /// Counts `page` if it is empty. Blames `party` once there are too many.
-    pub(super) fn check<T>(&mut self, party: &str, page: &[T]) -> Result<(), Error> {
+    pub(crate) fn check<T>(&mut self, party: &str, page: &[T]) -> Result<(), Error> {
         self.0 += usize::from(page.is_empty());
         if self.0 > MAX_EMPTY_PAGES {
             let offence = format!("sent more than {MAX_EMPTY_PAGES} empty pages of a list");

@@ -1,6 +1,6 @@
 //! The parties to which an operator connects, as the newest roster names them.
 
-use super::{Via, detour::Detour};
+use super::detour::Detour;
 use crate::{
     client::Client,
     disk::statements::Statements,
@@ -15,6 +15,18 @@ use quorate_host::sync;
 use quorate_rpc::{Channel, DialOptions, Dialer};
 use quorate_types::{Cluster, Endpoint, Hash, Roster};
 use std::sync::{Arc, Mutex};
+
+/// The parties to which an operator connects.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Via {
+    /// The coordinators that the home or else the roster names.
+    #[default]
+    Coordinators,
+    /// The coordinator at this address.
+    Coordinator(Endpoint),
+    /// The roster's node at this address, without a coordinator.
+    Node(Endpoint),
+}
 
 /// A coordinator that the operator runs itself, and that no roster names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,12 +155,8 @@ pub(crate) struct Parties {
 
 impl Parties {
     /// Creates the connections for the roster that `client` knows.
-    pub(crate) fn new(
-        identity: IdentityKey,
-        selection: Selection,
-        client: &Client,
-    ) -> Result<Self, Error> {
-        let cluster = client.cluster();
+    pub(super) fn new(selection: Selection, client: &Client) -> Result<Self, Error> {
+        let (identity, cluster) = (client.0.identity.clone(), client.cluster());
         // Operator and client share the statements, so that each is renewed only once.
         let statements = Arc::clone(&client.0.statements);
         let lookout = Arc::clone(&client.0.routes.lookout);

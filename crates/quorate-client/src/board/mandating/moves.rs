@@ -90,7 +90,7 @@ impl Admin<'_> {
         let listed = self.operator.client().mandates().await?;
         let mut left: Vec<&MandateStatus> = Vec::new();
         for of_prefix in listed.chunk_by(|a, b| a.prefix == b.prefix) {
-            if of_prefix.last().is_some_and(|last| !last.is_current) {
+            if of_prefix.last().is_some_and(|last| !last.is_current()) {
                 left.extend(of_prefix.iter().filter(|status| status.nodes().contains(&from)));
             }
         }
@@ -98,7 +98,7 @@ impl Admin<'_> {
             return Ok(Vec::new());
         }
         let stopped = Box::pin(self.stopped_orders()).await;
-        left.retain(|status| status.is_current || !stopped.contains(&status.order));
+        left.retain(|status| status.is_current() || !stopped.contains(&status.order));
         Ok(left.into_iter().filter_map(|status| warning(status, from)).collect())
     }
 
@@ -170,7 +170,7 @@ fn warning(status: &MandateStatus, node: NodeIndex) -> Option<String> {
 
 fn in_force(status: &MandateStatus) -> Option<&Mandate> {
     match status.posting.notice() {
-        Notice::Mandate(mandate) if status.is_current => Some(mandate),
+        Notice::Mandate(mandate) if status.is_current() => Some(mandate),
         _ => None,
     }
 }

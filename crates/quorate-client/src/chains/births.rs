@@ -3,7 +3,7 @@
 //! A recovery that lacks a part of a key's chain begins a new one. The nodes then list no order that
 //! creates the key, and only the record of each version has it.
 
-use super::Operator;
+use super::ChainReader;
 use crate::error::Error;
 use futures_util::{StreamExt, stream};
 use quorate_recovery::is_move;
@@ -15,7 +15,7 @@ const AT_ONCE: usize = 8;
 
 type Version = (KeyName, KeyVersion);
 
-impl Operator {
+impl ChainReader {
     /// Looks up the births that the live orders lack, of the versions that are wanted.
     pub(crate) async fn unlisted_births(
         &self,
@@ -25,7 +25,7 @@ impl Operator {
         let mut calls = Vec::new();
         for (name, version) in without_birth(live).into_iter().filter(is_wanted) {
             calls.push(Box::pin(async move {
-                let key = self.client().version_record(name.as_str(), version).await;
+                let key = self.client.version_record(name.as_str(), version).await;
                 ((name, version), key.map(|key| key.verified().order().clone()))
             }));
         }
@@ -57,7 +57,7 @@ impl Operator {
 
     /// Returns whether some roster has replaced all nodes.
     fn was_recovered(&self) -> bool {
-        let cluster = self.cluster();
+        let cluster = self.client.cluster();
         let nodes = |version| {
             let nodes = cluster.roster_at(version).into_iter().flat_map(|(at, _)| &at.nodes);
             BTreeSet::from_iter(nodes.map(|node| node.identity))
