@@ -50,7 +50,7 @@ pub(crate) fn all(source: &Source) -> Vec<Body> {
 
 /// Prefixes a name with the crate that contains a definition.
 pub(crate) fn owner(source: &Source, id: Id, name: &str) -> String {
-    format!("{}::{name}", source.definitions[source.root(id)].name)
+    format!("{}::{name}", source.released_crate(id))
 }
 
 /// Returns a type's name without its module and its arguments.

@@ -52,7 +52,7 @@ struct Defaults<'a> {
     /// The types that are public, or that are parsed from a command line or a file.
     types: Lines,
     /// For each crate, the fields of these types that a user can leave out.
-    inputs: BTreeMap<Id, Lines>,
+    inputs: BTreeMap<&'a str, Lines>,
 }
 
 impl Defaults<'_> {
@@ -91,7 +91,7 @@ impl Defaults<'_> {
                 || definition.name.ends_with("Builder")
                 || is_offered && has(attributes, "non_exhaustive");
             if is_option && type_name(&field.ty) == "Option" {
-                let inputs = self.inputs.entry(self.names.source.root(id)).or_default();
+                let inputs = self.inputs.entry(self.names.source.released_crate(id)).or_default();
                 inputs.insert(name.to_string());
             }
             if !is_offered {
@@ -152,8 +152,10 @@ impl Fallbacks<'_, '_> {
             Expr::MethodCall(call) => return self.subject(&call.receiver),
             _ => return None,
         };
-        let inputs =
-            self.defaults.inputs.get(&self.defaults.names.source.root(self.body.module))?;
+        let inputs = self
+            .defaults
+            .inputs
+            .get(self.defaults.names.source.released_crate(self.body.module))?;
         inputs.contains(&name).then(|| format!("{} without {name} takes", self.body.owner))
     }
 }

@@ -3,14 +3,15 @@
 //! A row is `FOLDER: FOLDER…`: a module, and the modules that its code may name. A row covers the
 //! modules below it that have no row of their own. It can allow only rows above it, so folders
 //! never form a circle; `*` allows all of those. A line that begins with a space continues a row.
+//! `FOLDER + FOLDER: …` is a layer, whose modules may name each other. The first gives the row its name.
 //!
-//! Tests and the crate's root are free. A name that the root exports counts for the folder that
+//! Tests and the crate's root are free, and a module may export what lies below it. A name that the root exports counts for the folder that
 //! defines it. A method call names no folder, so this test does not see it.
 
 use crate::{
     Lines,
     names::{Names, Namespace, Target},
-    source::{Id, Source},
+    source::{Exposure, Id, Import, Source},
 };
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::ToTokens;
@@ -22,8 +23,9 @@ pub(crate) fn check(source: &Source, library: &str, table: &str) -> Vec<String> 
     let root = source.crates[library];
     let mut findings = misplaced(&rows);
     let row_of = |module: &str| {
-        let covers = |row: &&Row| format!("{module}::").starts_with(&format!("{}::", row.folder));
-        rows.iter().filter(covers).max_by_key(|row| row.folder.len())
+        let all = rows.iter().flat_map(|row| row.folders().map(move |folder| (folder, row)));
+        let covering = all.filter(|(folder, _)| is_within(module, folder));
+        covering.max_by_key(|(folder, _)| folder.len()).map(|(_, row)| row)
     };
 
     let modules = modules(source, root);
@@ -43,8 +45,8 @@ pub(crate) fn check(source: &Source, library: &str, table: &str) -> Vec<String> 
         }
         used.insert((&from.folder, &to.folder));
     }
-    for Row { folder, allowed } in &rows {
-        if !modules.contains(folder) {
+    for row @ Row { folder, allowed, .. } in &rows {
+        for folder in row.folders().filter(|folder| !modules.contains(*folder)) {
             findings.push(format!("the row `{folder}` names no module"));
         }
         let unused = allowed.iter().filter(|to| *to != "*" && !used.contains(&(folder, to)));
@@ -62,16 +64,32 @@ pub(crate) fn modules(source: &Source, root: Id) -> Lines {
 #[derive(PartialEq)]
 struct Row {
     folder: String,
+    /// The other modules of a layer.
+    beside: Vec<String>,
     allowed: Vec<String>,
+}
+
+impl Row {
+    fn folders(&self) -> impl Iterator<Item = &String> {
+        [&self.folder].into_iter().chain(&self.beside)
+    }
+}
+
+fn is_within(module: &str, folder: &str) -> bool {
+    format!("{module}::").starts_with(&format!("{folder}::"))
 }
 
 fn rows(table: &str) -> Vec<Row> {
     let lines = table.lines().map(|line| line.split('#').next().unwrap_or_default());
     let text = lines.collect::<Vec<_>>().join("\n").replace("\n ", " ");
     let row = |line: &str| {
-        let mut words = line.split_whitespace();
-        let folder = words.next()?.strip_suffix(':').expect("a row begins with `FOLDER:`");
-        Some(Row { folder: folder.to_owned(), allowed: words.map(str::to_owned).collect() })
+        let mut words = line.split_whitespace().filter(|word| *word != "+").map(str::to_owned);
+        let mut beside = vec![words.next()?];
+        while !beside[beside.len() - 1].ends_with(':') {
+            beside.push(words.next().expect("a row begins with `FOLDER:`"));
+        }
+        beside.last_mut()?.pop();
+        Some(Row { folder: beside.remove(0), beside, allowed: words.collect() })
     };
     text.lines().filter_map(row).collect()
 }
@@ -80,7 +98,7 @@ fn rows(table: &str) -> Vec<Row> {
 fn misplaced(rows: &[Row]) -> Vec<String> {
     let mut above = BTreeSet::from(["*"]);
     let mut findings = Vec::new();
-    for Row { folder, allowed } in rows {
+    for Row { folder, allowed, .. } in rows {
         for to in allowed.iter().filter(|to| !above.contains(to.as_str())) {
             findings.push(format!("`{folder}` allows `{to}`, which is no row above it: a circle?"));
         }
@@ -98,7 +116,14 @@ fn imports(source: &Source, root: Id) -> BTreeSet<(String, String, String)> {
     let impls = source.impls.iter().filter(|(module, _)| is_ours(*module));
     let mut code = Vec::from_iter(impls.map(|(module, item)| (*module, item.to_token_stream())));
     for (id, definition) in source.definitions.iter().enumerate().filter(|(id, _)| is_ours(*id)) {
-        paths.extend(definition.imports.iter().map(|import| (id, import.path.clone())));
+        let is_child = |name: &String| {
+            name == "self"
+                || definition.children.iter().any(|id| source.definitions[*id].name == *name)
+        };
+        let exports_child =
+            |import: &Import| import.exposure > Exposure::Private && is_child(&import.path[0]);
+        let needed = definition.imports.iter().filter(|import| !exports_child(import));
+        paths.extend(needed.map(|import| (id, import.path.clone())));
         code.extend(definition.item.iter().map(|item| (definition.parent, item.to_token_stream())));
     }
     for (module, tokens) in code {

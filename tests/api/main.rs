@@ -104,13 +104,48 @@ fn folders_import_only_what_their_tables_allow() {
 fn log_filters_follow_modules_to_paths_that_exist() {
     const TABLE: &str = "crates/quorate-host/src/moved_modules.txt";
     let (source, table) = (libraries(), read(&root().join(TABLE)));
+    let stated: Lines = sdk_events().into_iter().filter_map(|(_, target)| target).collect();
     let exists = |row: &str| {
-        let (library, module) = row.split_once(' ')?.1.split_once("::")?;
-        Some(folders::modules(&source, *source.crates.get(library)?).contains(module))
+        let new = row.split_once(' ')?.1;
+        let (library, module) = new.split_once("::")?;
+        let is_module = folders::modules(&source, *source.crates.get(library)?).contains(module);
+        Some(is_module || stated.iter().any(|target| target.starts_with(new)))
     };
     let rows = table.lines().filter(|row| !row.is_empty() && !row.starts_with('#'));
     let stale: Vec<_> = rows.filter(|row| exists(row) != Some(true)).collect();
     assert!(stale.is_empty(), "these rows of {TABLE} lead to no module: {stale:#?}");
+}
+
+/// Applications filter the SDK's events with their own subscribers, by the released name.
+#[test]
+fn sdk_logs_under_its_released_name() {
+    let events = sdk_events();
+    assert!(!events.is_empty());
+    for (file, target) in events {
+        let is_released = target.is_some_and(|target| target.starts_with("quorate_client::"));
+        assert!(is_released, "an event in {} needs a target below quorate_client", file.display());
+    }
+}
+
+/// Returns the file of each log event in the two SDKs, and the target that it states.
+fn sdk_events() -> Vec<(PathBuf, Option<String>)> {
+    let mut paths =
+        ["sdk", "operator"].map(|c| root().join(format!("crates/quorate-{c}/src"))).to_vec();
+    let mut events = Vec::new();
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(entries(&path));
+            continue;
+        }
+        let code: String = read(&path).split_whitespace().collect();
+        for level in ["trace", "debug", "info", "warn", "error"] {
+            for call in code.split(&format!("{level}!(")).skip(1) {
+                let target = call.strip_prefix("target:\"").and_then(|rest| rest.split('"').next());
+                events.push((path.clone(), target.map(str::to_owned)));
+            }
+        }
+    }
+    events
 }
 
 fn libraries() -> source::Source {

@@ -52,7 +52,7 @@ impl<'a> Names<'a> {
 
     /// Returns a definition's name in listings. A released name stays when a new path is shorter.
     pub(crate) fn name(&self, id: Id) -> String {
-        let home = &self.source.definitions[self.source.root(id)].name;
+        let home = self.source.released_crate(id);
         let pathless = format!("{home}::_::{}", self.source.definitions[id].name);
         let stable = self.paths_of(id).filter(|export| export.exposure >= Exposure::Hidden);
         let best = stable.map(|export| export.path.as_str()).min_by_key(|path| {

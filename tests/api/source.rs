@@ -13,6 +13,13 @@ pub(crate) type Id = usize;
 /// Returns the text of a file.
 pub(crate) type Read<'a> = &'a dyn Fn(&Path) -> String;
 
+/// The crates that were split off a released one, which re-exports their items.
+const SPLIT_OFF: [(&str, &str); 3] = [
+    ("quorate_sdk", "quorate_client"),
+    ("quorate_operator", "quorate_client"),
+    ("quorate_diagnostic", "quorate_control"),
+];
+
 #[derive(Default)]
 pub(crate) struct Source {
     pub(crate) definitions: Vec<Definition>,
@@ -88,6 +95,12 @@ impl Source {
     pub(crate) fn root(&self, id: Id) -> Id {
         let parent = self.definitions[id].parent;
         if parent == id { id } else { self.root(parent) }
+    }
+
+    /// Returns the crate under whose name the listings have a definition.
+    pub(crate) fn released_crate(&self, id: Id) -> &str {
+        let own = self.definitions[self.root(id)].name.as_str();
+        SPLIT_OFF.iter().find(|(part, _)| *part == own).map_or(own, |(_, whole)| whole)
     }
 
     fn add_items(&mut self, module: Id, items: Vec<Item>, folder: &Path, read: Read<'_>) {

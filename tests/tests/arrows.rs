@@ -20,9 +20,20 @@ struct Row {
 /// Crates of the pure floor: no clock, no I/O, no async.
 const IMPURE: &[&str] = &["tokio", "tonic", "sled"];
 
-const SDK: &[&str] = &["quorate-client", "quorate-host", "quorate-commit"];
+const SDK: &[&str] = &["quorate-sdk", "quorate-host", "quorate-commit"];
 const SERVERS: &[&str] =
     &["quorate-store", "quorate-ceremony", "quorate-node", "quorate-coordinator", "sled"];
+/// An application compiles neither a server nor what only operators need.
+const BEYOND_APPLICATIONS: &[&str] = &[
+    "quorate-store",
+    "quorate-ceremony",
+    "quorate-node",
+    "quorate-coordinator",
+    "sled",
+    "quorate-control",
+    "quorate-operator",
+    "quorate-client",
+];
 
 const TABLE: &[Row] = &[
     Row { crate_name: "quorate-crypto", may: &[], never: &["quorate-*", "tokio", "tonic", "sled"] },
@@ -33,9 +44,16 @@ const TABLE: &[Row] = &[
         never: IMPURE,
     },
     Row { crate_name: "quorate-board", may: &["quorate-types", "quorate-crypto"], never: IMPURE },
+    Row { crate_name: "quorate-diagnostic", may: &["quorate-types"], never: IMPURE },
     Row {
         crate_name: "quorate-control",
-        may: &["quorate-board", "quorate-recovery", "quorate-types", "quorate-crypto"],
+        may: &[
+            "quorate-diagnostic",
+            "quorate-board",
+            "quorate-recovery",
+            "quorate-types",
+            "quorate-crypto",
+        ],
         never: IMPURE,
     },
     Row {
@@ -103,7 +121,7 @@ const TABLE: &[Row] = &[
             "quorate-types",
             "quorate-crypto",
         ],
-        never: &["quorate-client", "quorate-coordinator"],
+        never: &["quorate-sdk", "quorate-coordinator"],
     },
     // The coordinator's binary holds no code that could read a share.
     Row {
@@ -124,8 +142,25 @@ const TABLE: &[Row] = &[
         never: &["quorate-store", "quorate-node", "sled"],
     },
     Row {
-        crate_name: "quorate-client",
+        crate_name: "quorate-sdk",
         may: &[
+            "quorate-diagnostic",
+            "quorate-board",
+            "quorate-recovery",
+            "quorate-witness",
+            "quorate-quorum",
+            "quorate-rpc",
+            "quorate-host",
+            "quorate-audit",
+            "quorate-types",
+            "quorate-crypto",
+        ],
+        never: BEYOND_APPLICATIONS,
+    },
+    Row {
+        crate_name: "quorate-operator",
+        may: &[
+            "quorate-sdk",
             "quorate-control",
             "quorate-board",
             "quorate-recovery",
@@ -137,8 +172,10 @@ const TABLE: &[Row] = &[
             "quorate-types",
             "quorate-crypto",
         ],
-        never: &["quorate-store", "quorate-ceremony", "quorate-node", "sled"],
+        never: SERVERS,
     },
+    // Only re-exports.
+    Row { crate_name: "quorate-client", may: &["quorate-sdk", "quorate-operator"], never: SERVERS },
     // Parses strangers' tokens, and holds no key but its own.
     Row {
         crate_name: "quorate-issuer",
@@ -148,24 +185,24 @@ const TABLE: &[Row] = &[
     // Keeps what the nodes must not, and needs a quorum only to wrap.
     Row {
         crate_name: "quorate-records",
-        may: &["quorate-client", "quorate-rpc", "quorate-host"],
-        never: SERVERS,
+        may: &["quorate-sdk", "quorate-rpc", "quorate-host"],
+        never: BEYOND_APPLICATIONS,
     },
     // Gateways reach a cluster as any application does: through the SDK.
     // Transit's logins check JSON web tokens as the issuer does.
     Row {
         crate_name: "quorate-gateway",
         may: &[
-            "quorate-client",
+            "quorate-sdk",
             "quorate-host",
             "quorate-commit",
             "quorate-issuer",
             "quorate-records",
         ],
-        never: SERVERS,
+        never: BEYOND_APPLICATIONS,
     },
-    Row { crate_name: "age-plugin-quorate", may: SDK, never: SERVERS },
-    Row { crate_name: "quorate-python", may: SDK, never: SERVERS },
+    Row { crate_name: "age-plugin-quorate", may: SDK, never: BEYOND_APPLICATIONS },
+    Row { crate_name: "quorate-python", may: SDK, never: BEYOND_APPLICATIONS },
     // Runs inside other people's processes, which fork: no runtime, no threads, no keys.
     Row { crate_name: "quorate-pkcs11", may: &[], never: &["quorate-*", "tokio", "tonic", "sled"] },
     // Embeds node and coordinator for `dev` and `demo`.

@@ -143,8 +143,8 @@ fn fields(file: &str, name: &str) -> BTreeMap<String, String> {
 #[test]
 fn reference_names_the_settings_of_other_files() {
     let names = |file, name| fields(file, name).into_keys().collect::<BTreeSet<_>>();
-    let mut client = names("quorate-client/src/disk/home.rs", "ConfigFile");
-    let workload = names("quorate-client/src/workload.rs", "WorkloadSettings");
+    let mut client = names("quorate-sdk/src/disk/home.rs", "ConfigFile");
+    let workload = names("quorate-sdk/src/workload.rs", "WorkloadSettings");
     client.remove("workload");
     client.extend(workload.iter().map(|name| format!("workload.{name}")));
     let mut issuer = names("quorate-issuer/src/rules.rs", "ProviderEntry");

@@ -12,7 +12,7 @@ use crate::{
     keys::{LongBech32, RECIPIENT, decode},
     sender,
 };
-use quorate_client::{
+use quorate_sdk::{
     Cluster, CodecError, EncryptionKey, Format, Home, Key, Purpose,
     types::{KeyRecord, Reader, RosterChain},
 };

@@ -6,7 +6,7 @@
 
 use crate::Error;
 use base64::{Engine, prelude::BASE64_STANDARD_NO_PAD};
-use quorate_client::Zeroizing;
+use quorate_sdk::Zeroizing;
 use std::io::{self, BufRead, Write};
 
 /// A message. Its body can be a file key or a passphrase.

@@ -5,7 +5,7 @@ use crate::{
     connection::{Connection, Stanza},
     context, home,
 };
-use quorate_client::{
+use quorate_sdk::{
     Client, ErrorKind, Plaintext,
     types::{CiphertextHeader, ciphertext::Sealed},
 };

@@ -27,7 +27,7 @@ pub enum Error {
     NoKey,
     /// Nodes would refuse to decrypt a new file.
     #[error("key {0} is disabled or scheduled for deletion, as a whole or in this version")]
-    Disabled(quorate_client::KeyName),
+    Disabled(quorate_sdk::KeyName),
     /// The recipient has no certificate, and one is required.
     #[error("the recipient has no certificate: ask for `age-plugin-quorate --recipient NAME`")]
     Uncertified,
@@ -36,28 +36,28 @@ pub enum Error {
     Certificate(String),
     /// The recipient's cluster is not among those that the sender trusts.
     #[error("the recipient belongs to the cluster {0}, which QUORATE_AGE_CLUSTERS does not list")]
-    Untrusted(quorate_client::Fingerprint),
+    Untrusted(quorate_sdk::Fingerprint),
     /// A file would have a hybrid recipient, and another that a quantum computer could open it by.
     #[error("a hybrid recipient cannot share a file with one that is not hybrid")]
     Mixed,
     /// The recipient lacks the second layer of its version, so no quorum could open the file.
     #[error("key {0} is hybrid, and this recipient is not: use `quorate key show {0} --age`")]
-    NotHybrid(quorate_client::KeyName),
+    NotHybrid(quorate_sdk::KeyName),
     /// The home cannot be opened.
     #[error("{0} (QUORATE_HOME chooses the home)")]
-    Home(#[from] quorate_client::HomeError),
+    Home(#[from] quorate_sdk::HomeError),
     /// The passphrase file cannot be read.
     #[error(transparent)]
-    File(#[from] quorate_client::FileError),
+    File(#[from] quorate_sdk::FileError),
     /// The cluster has refused or did not answer, or the ciphertext is invalid.
     #[error("{0}{hint}", hint = direct_hint(.0))]
-    Client(#[from] quorate_client::Error),
+    Client(#[from] quorate_sdk::Error),
 }
 
 /// Translates the SDK's advice for lost coordinators, which names a flag of `quorate`.
-fn direct_hint(error: &quorate_client::Error) -> &'static str {
+fn direct_hint(error: &quorate_sdk::Error) -> &'static str {
     match error.kind() {
-        quorate_client::ErrorKind::Unavailable => " (with age, --direct is QUORATE_DIRECT=1)",
+        quorate_sdk::ErrorKind::Unavailable => " (with age, --direct is QUORATE_DIRECT=1)",
         _ => "",
     }
 }

@@ -1,7 +1,7 @@
 //! The client that an identity points to.
 
 use crate::{Error, Identity, connection::Connection};
-use quorate_client::{Claims, Client, Home, JOURNAL_VARIABLE, STATE_VARIABLE, Zeroizing, file};
+use quorate_sdk::{Claims, Client, Home, JOURNAL_VARIABLE, STATE_VARIABLE, Zeroizing, file};
 use std::{
     env,
     path::{Path, PathBuf},

@@ -8,7 +8,7 @@
 
 use crate::{CertifiedRecipient, Error, certified};
 use bech32::{Bech32, Checksum, Hrp, primitives::decode::CheckedHrpstring};
-use quorate_client::{
+use quorate_sdk::{
     EncryptionKey, Fingerprint, Format, Key, KeyName, KeyVersion, types::CiphertextHeader,
 };
 use std::{
@@ -25,8 +25,8 @@ impl Recipient {
     /// Returns the recipient of a key, whose certificate the SDK has verified.
     ///
     /// # Errors
-    /// [`quorate_client::Error::WrongPurpose`] for a key that does not decrypt.
-    pub fn from_key(key: &Key) -> Result<Self, quorate_client::Error> {
+    /// [`quorate_sdk::Error::WrongPurpose`] for a key that does not decrypt.
+    pub fn from_key(key: &Key) -> Result<Self, quorate_sdk::Error> {
         key.sender_key().map(Self)
     }
 

@@ -24,7 +24,7 @@ pub use encrypt::wrap_file_keys;
 pub use error::Error;
 pub use keys::{Identity, Recipient};
 
-use quorate_client::EncryptionContext;
+use quorate_sdk::EncryptionContext;
 
 /// Returns the context of all file keys, which separates them from a key's other ciphertexts.
 fn context() -> EncryptionContext {

@@ -1,7 +1,7 @@
 //! A sender's checks before it encrypts: whose key is this, and will nodes still decrypt with it?
 
 use crate::{CertifiedRecipient, Error, Identity, Recipient, home};
-use quorate_client::{
+use quorate_sdk::{
     Client, EncryptionKey,
     ErrorKind::{Clock, NoQuorum, Timeout, Unavailable},
     is_retired,

@@ -12,7 +12,7 @@ const EXEMPT: &[&str] = &[
     "quorate-rpc/src/reason.rs",
     "quorate/_reasons.py",
     // The released `Error` carries some of the SDK's own causes only as text.
-    "quorate-client/src/error/released.rs",
+    "quorate-sdk/src/error/released.rs",
     // serde, toml, Vault and PostgreSQL's driver report these errors only as text.
     "quorate-control/src/desired/source.rs",
     "quorate-gateway/src/api/json.rs",
@@ -23,7 +23,7 @@ const EXEMPT: &[&str] = &[
     // The reason of a request for approval begins with its caller's label.
     "quorate-gateway/src/api/approvals.rs",
     // The detail of an answer is bytes.
-    "quorate-client/src/request/release.rs",
+    "quorate-sdk/src/request/release.rs",
 ];
 
 const TEXTS: &str = "message message() reason detail error error.to_string() str(error) cause why \

@@ -13,8 +13,8 @@ use crate::base::{self, Backend, Door, Failure, FailureKind, Peer, SecretFile, S
 use axum::body::Body;
 use credentials::Credentials;
 use http::request::Parts;
-use quorate_client::{Key, KeyName};
 use quorate_host::sync;
+use quorate_sdk::{Key, KeyName};
 use replay::{Arrival, CallId, Replays};
 use sigv4::{Authorization, Rejection};
 use std::{

@@ -5,7 +5,7 @@ use crate::{
     doors::DoorSettings,
 };
 use clap::builder::BoolishValueParser;
-use quorate_client::file;
+use quorate_sdk::file;
 use serde::Deserialize;
 use std::{fmt::Display, net::SocketAddr, path::Path};
 

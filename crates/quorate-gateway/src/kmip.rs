@@ -31,8 +31,8 @@ use crate::{
     timing::KMIP_TRANSFER,
 };
 use error::{Error, Reason};
-use quorate_client::{KeyName, Purpose};
 use quorate_records::{Error as StoreError, Location};
+use quorate_sdk::{KeyName, Purpose};
 use std::{io, sync::Arc};
 use store::Store;
 pub(crate) use store::note_needs;

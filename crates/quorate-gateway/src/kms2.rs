@@ -5,7 +5,7 @@
 
 use crate::base::{Door, Failure, FailureKind, Peer, Protocol, Socket, StartError, refuse_oaep};
 use prost::bytes::Bytes;
-use quorate_client::{Client, Fingerprint, Key, KeyName, KeyVersion, Purpose};
+use quorate_sdk::{Client, Fingerprint, Key, KeyName, KeyVersion, Purpose};
 use tonic::{Request, Response, Status, service::Routes};
 use v2::{
     DecryptRequest, DecryptResponse, EncryptRequest, EncryptResponse, StatusRequest,

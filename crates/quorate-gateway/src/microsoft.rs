@@ -10,7 +10,7 @@ use crate::base::{
 use axum::response::{IntoResponse, Response};
 use base64::{Engine, engine::GeneralPurpose};
 use http::StatusCode;
-use quorate_client::{
+use quorate_sdk::{
     Client, EncryptionContext, Key, KeyName, KeyVersion,
     rsa::{Oaep, OaepHash, PublicKey},
 };

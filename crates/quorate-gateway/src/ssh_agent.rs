@@ -14,10 +14,10 @@ use crate::{
     timing::{AGENT_FIRST_LIST_FACTOR, AGENT_LIST_DIVISOR, AGENT_TRANSFER},
 };
 use certificate::Certificate;
-use quorate_client::{
+use quorate_host::sync;
+use quorate_sdk::{
     EncryptionContext, Key, KeyName, Purpose, Suite, ecdsa::Input, ssh::RsaAlgorithm, types::Scheme,
 };
-use quorate_host::sync;
 use std::{
     io,
     path::PathBuf,

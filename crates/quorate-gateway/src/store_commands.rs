@@ -4,8 +4,8 @@ use crate::{
     base::{ClientSettings, StartError},
     kmip, process, transit,
 };
-use quorate_client::{Claims, Client};
 use quorate_records::{Copied, Error, Kind, Location, Missing, Needs, Record, Store, StoreKey};
+use quorate_sdk::{Claims, Client};
 use std::io::{self, Write};
 
 #[derive(Debug, clap::Args)]

@@ -1,6 +1,6 @@
 //! The gateway's time limits, each with its reason.
 
-use quorate_client::Millis;
+use quorate_sdk::Millis;
 use std::time::{Duration, SystemTime};
 
 /// Returns the time of the system's clock.

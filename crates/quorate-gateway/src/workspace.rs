@@ -29,7 +29,7 @@ use axum::{
 use calls::Call;
 use cors::Origins;
 use http::{Method, StatusCode};
-use quorate_client::Purpose;
+use quorate_sdk::Purpose;
 use request::Fields;
 use route::{Operation, Route, ServiceUrl};
 use serde_json::json;

@@ -30,7 +30,7 @@ use axum::{
 use error::XksError;
 use health::Fleet;
 use http::Method;
-use quorate_client::Purpose;
+use quorate_sdk::Purpose;
 use route::{Route, UriPath};
 use std::{num::NonZeroU32, path::PathBuf, sync::Arc};
 use tokio::sync::Semaphore;

@@ -11,7 +11,7 @@ use crate::{
     values::{OaepFields, Opened, Secret, decode, encode, key_version, look_up, nodes, records},
 };
 use pyo3::{exceptions::PyValueError, prelude::*};
-use quorate_client::{AskApproval, Claims, ToUnwrap, ToWrap, Wrapped, types::RosterChain};
+use quorate_sdk::{AskApproval, Claims, ToUnwrap, ToWrap, Wrapped, types::RosterChain};
 use std::{num::NonZeroU32, time::Duration};
 
 /// A key's name or alias, and perhaps a version.

@@ -1,7 +1,7 @@
 //! The SDK's errors, as the classes of `quorate.errors` that the pure engine raises for them.
 
 use pyo3::prelude::*;
-use quorate_client::{
+use quorate_sdk::{
     CodecError, Culprit, Error, ErrorKind, Fault, FaultKind, MandateError, NodeRef, Why,
     error_codes::Diagnostic,
 };

@@ -7,7 +7,7 @@ use crate::{
     values::{decode, encode, records},
 };
 use pyo3::prelude::*;
-use quorate_client::Purpose;
+use quorate_sdk::Purpose;
 use std::time::Duration;
 
 /// The SDK's `Mandated`.

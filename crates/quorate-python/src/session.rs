@@ -8,7 +8,7 @@ use crate::{
     signing::Signers,
 };
 use pyo3::prelude::*;
-use quorate_client::{AskApproval, AskedUse, Claims, Client, Cluster, Error, Home};
+use quorate_sdk::{AskApproval, AskedUse, Claims, Client, Cluster, Error, Home};
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 

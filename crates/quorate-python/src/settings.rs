@@ -2,7 +2,7 @@
 
 use crate::values::Secret;
 use pyo3::prelude::*;
-use quorate_client::{Client, Error, Home, IdentityKey, Knowledge};
+use quorate_sdk::{Client, Error, Home, IdentityKey, Knowledge};
 use std::{
     path::{Path, PathBuf},
     time::Duration,

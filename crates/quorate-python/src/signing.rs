@@ -9,7 +9,7 @@ use crate::{
     session::Task,
     values::{Nodes, Secret, nodes},
 };
-use quorate_client::{
+use quorate_sdk::{
     Client, EncryptionContext, Error, ErrorKind, Key, KeyVersion, ecdsa::Input, jws, rsa,
 };
 use std::{

@@ -8,7 +8,7 @@ use crate::{
     session::Task,
     values::Secret,
 };
-use quorate_client::{Client, EncryptionContext, Error, Key, Report};
+use quorate_sdk::{Client, EncryptionContext, Error, Key, Report};
 use std::{
     io,
     pin::Pin,

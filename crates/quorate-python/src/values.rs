@@ -7,7 +7,7 @@ use pyo3::{
     prelude::*,
     types::{PyBytes, PyMemoryView},
 };
-use quorate_client::{
+use quorate_sdk::{
     Client, CodecError, Error, Format, Key, KeyVersion, Report,
     rsa::{Oaep, OaepHash},
     types::{Part, Reader, Writer},

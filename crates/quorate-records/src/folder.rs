@@ -6,8 +6,8 @@ use crate::{
     record::{Change, Kind, MAX_RECORD, Query, Record, Snapshot, is_authority},
     timing::LOCK_PAUSE,
 };
-use quorate_client::file;
 use quorate_host::{bounded, durable};
+use quorate_sdk::file;
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,

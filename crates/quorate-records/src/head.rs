@@ -6,7 +6,7 @@
 use crate::error::Error;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use hmac::{Hmac, KeyInit, Mac};
-use quorate_client::{Client, EncryptionContext, ErrorKind, Key, Purpose};
+use quorate_sdk::{Client, EncryptionContext, ErrorKind, Key, Purpose};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use std::fmt::Display;
@@ -144,7 +144,7 @@ impl StoreKey {
     }
 }
 
-fn failed(key: &str, error: &quorate_client::Error) -> Error {
+fn failed(key: &str, error: &quorate_sdk::Error) -> Error {
     let reason = format!("--store-key {key}: {error}");
     match error.kind() {
         ErrorKind::InvalidCiphertext => Error::Damaged(reason),

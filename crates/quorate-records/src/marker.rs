@@ -1,8 +1,8 @@
 //! The file outside a store that says which store a place has had, and how far it had come.
 
 use crate::{error::Error, location::Location};
-use quorate_client::file;
 use quorate_host::durable;
+use quorate_sdk::file;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};

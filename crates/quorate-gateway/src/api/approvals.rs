@@ -11,11 +11,11 @@ use super::{
     proto::*,
 };
 use crate::base::{Failure, FailureKind};
-use quorate_client::{
+use quorate_host::sync::lock;
+use quorate_sdk::{
     AskApproval, Hash,
     board::{OwnUse, UseStage},
 };
-use quorate_host::sync::lock;
 use std::{
     sync::{Arc, Mutex},
     time::Duration,

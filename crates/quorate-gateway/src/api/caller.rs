@@ -9,7 +9,7 @@ use super::{
     streams::MAX_STREAMS,
 };
 use crate::base::{Backend, Door, Failure, FailureKind};
-use quorate_client::{Claims, Client, types::claims::MAX_CLAIM_NAME};
+use quorate_sdk::{Claims, Client, types::claims::MAX_CLAIM_NAME};
 use std::{collections::HashMap, sync::Arc};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -3,7 +3,7 @@
 use crate::base::{Failure, FailureKind, Outcome, json_response, note_refusal};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use quorate_client::{
+use quorate_sdk::{
     CodecError, Error, Hash, MandateError, Unapproved, Why,
     error_codes::{self as codes, Diagnostic},
 };

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 /// Parses a request in UTF-8 or UTF-16. An empty body is the empty message.
 pub(super) fn parse<T: de::DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    let text = Zeroizing::new(quorate_client::text::decode(body).map_err(Failure::invalid)?);
+    let text = Zeroizing::new(quorate_sdk::text::decode(body).map_err(Failure::invalid)?);
     let text = if text.trim().is_empty() { "{}" } else { &text };
     // serde would fill the fields from an array too.
     if !text.trim_start().starts_with('{') {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::base::note_order;
 use crate::base::{Created, Failure, FailureKind, Scheme, rsa_creation_refusal};
-use quorate_client::{
+use quorate_sdk::{
     Key, KeyName, KeySummary, KeyVersion, Millis, Operation, Purpose, Suite,
     types::Grantee,
     types::{

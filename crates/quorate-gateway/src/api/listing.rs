@@ -2,7 +2,7 @@
 
 use super::caller::Caller;
 use crate::base::{Failure, FailureKind};
-use quorate_client::{Key, KeySummary};
+use quorate_sdk::{Key, KeySummary};
 
 impl Caller {
     /// Returns the newest version of a listed key.

@@ -1,7 +1,7 @@
 //! The settings that say who may manage which keys.
 
 use crate::base::{Failure, FailureKind, StartError};
-use quorate_client::{Claims, KeyName};
+use quorate_sdk::{Claims, KeyName};
 
 /// The values of `--key-prefix` and `--key-manager`.
 pub(super) struct Managers {

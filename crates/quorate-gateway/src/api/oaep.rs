@@ -10,7 +10,7 @@ use super::{
 };
 use crate::base::{Failure, FailureKind, caller_context, oaep_public_key};
 use futures_util::future::try_join_all;
-use quorate_client::{
+use quorate_sdk::{
     Key, KeySummary, VerifyingKey,
     rsa::{Oaep, OaepHash},
     types::Scheme,

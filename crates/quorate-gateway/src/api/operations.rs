@@ -11,7 +11,7 @@ use crate::base::{
     Failure, FailureKind, caller_context, note_refusal, refuse_alias, refuse_bulky_batch,
 };
 use prost::bytes::Bytes;
-use quorate_client::{Format, Key, Millis, Purpose, ToUnwrap, ToWrap, Wrapped};
+use quorate_sdk::{Format, Key, Millis, Purpose, ToUnwrap, ToWrap, Wrapped};
 use zeroize::Zeroizing;
 
 impl Caller {

@@ -14,7 +14,7 @@ use crate::base::{
 };
 use futures_util::future::try_join_all;
 use prost::bytes::Bytes;
-use quorate_client::{Client, Key, KeySummary, Purpose, rsa::Hash};
+use quorate_sdk::{Client, Key, KeySummary, Purpose, rsa::Hash};
 use std::collections::HashMap;
 
 /// The fields that all requests about one signature have.

@@ -11,7 +11,7 @@ use crate::{
     timing::STREAM_STALL,
 };
 use prost::bytes::{Buf, Bytes};
-use quorate_client::{Error, types::ciphertext::MAX_HEAD};
+use quorate_sdk::{Error, types::ciphertext::MAX_HEAD};
 use std::{
     collections::HashMap,
     io::{self, Read, Write},

@@ -2,7 +2,7 @@
 
 use crate::base::secrets_equal;
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
-use quorate_client::{SecretBytes, types::PartyName};
+use quorate_sdk::{SecretBytes, types::PartyName};
 use rand::Rng;
 use zeroize::Zeroizing;
 

@@ -2,7 +2,7 @@
 
 use super::credentials::{Credential, Credentials};
 use crate::base::{SecretFile, StartError};
-use quorate_client::types::PartyName;
+use quorate_sdk::types::PartyName;
 use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Write},

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{aws, base::FailureKind};
 use axum::response::Response;
-use quorate_client::{
+use quorate_sdk::{
     Key, KeySummary, Millis, Purpose,
     types::{SetKeyState, authority::proof::Claim},
 };

@@ -13,7 +13,7 @@ use crate::{
 };
 use axum::response::Response;
 use http::StatusCode;
-use quorate_client::{Client, Key, KeyVersion, types::SetKeyState};
+use quorate_sdk::{Client, Key, KeyVersion, types::SetKeyState};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 use zeroize::Zeroizing;

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::base::{FailureKind, caller_context, json::Blob, log_liars};
 use axum::response::Response;
-use quorate_client::{EncryptionContext, Purpose};
+use quorate_sdk::{EncryptionContext, Purpose};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

@@ -9,8 +9,8 @@ use crate::{
     aws,
     base::{Backend, Failure, FailureKind, StartError},
 };
-use quorate_client::{Key, KeyName, KeySummary, KeyVersion};
 use quorate_host::sync::lock;
+use quorate_sdk::{Key, KeyName, KeySummary, KeyVersion};
 use std::{
     collections::{HashMap, HashSet},
     sync::Mutex,

@@ -6,7 +6,7 @@ use crate::{
 };
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use quorate_client::ErrorKind;
+use quorate_sdk::ErrorKind;
 use serde_json::json;
 use std::fmt::Display;
 
@@ -80,8 +80,8 @@ impl From<Failure> for KmsError {
     }
 }
 
-impl From<quorate_client::Error> for KmsError {
-    fn from(error: quorate_client::Error) -> Self {
+impl From<quorate_sdk::Error> for KmsError {
+    fn from(error: quorate_sdk::Error) -> Self {
         match error.kind() {
             // `FailureKind` counts these as disabled, but AWS has another exception for them.
             ErrorKind::PendingDeletion | ErrorKind::Destroyed => Self::deleted(error),

@@ -7,7 +7,7 @@
 
 use super::error::KmsError;
 use crate::base::FailureKind;
-use quorate_client::{Key, KeySummary, KeyVersion, Purpose, types::Scheme};
+use quorate_sdk::{Key, KeySummary, KeyVersion, Purpose, types::Scheme};
 use sha2::{Digest, Sha256};
 use std::fmt;
 

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::base::FailureKind;
 use axum::response::Response;
-use quorate_client::{Key, KeyName, KeySummary, KeyVersion, Millis, types::SetKeyState};
+use quorate_sdk::{Key, KeyName, KeySummary, KeyVersion, Millis, types::SetKeyState};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -10,13 +10,13 @@ use super::{
 };
 use crate::base::{Backend, Created, Failure, FailureKind};
 use axum::response::Response;
-use quorate_client::{
+use quorate_host::sync::lock;
+use quorate_sdk::{
     KeyName, Millis, Operation, Purpose, Suite,
     types::{
         Disabled, SetAccess, SetKeyState, authority::proof::Claim, key_state::MAX_DESCRIPTION,
     },
 };
-use quorate_host::sync::lock;
 use serde::Deserialize;
 use serde_json::json;
 use std::sync::Mutex;

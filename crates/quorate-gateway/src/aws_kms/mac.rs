@@ -12,7 +12,7 @@ use super::{
 use crate::base::{Failure, FailureKind, json::Blob, log_liars};
 use aws_lc_rs::hmac;
 use axum::response::Response;
-use quorate_client::{EncryptionContext, Purpose};
+use quorate_sdk::{EncryptionContext, Purpose};
 use serde::Deserialize;
 use serde_json::json;
 use subtle::ConstantTimeEq;

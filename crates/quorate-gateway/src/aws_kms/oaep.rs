@@ -12,7 +12,7 @@ use super::{
     spec::{OAEP_ALGORITHMS, SYMMETRIC_DEFAULT, Spec},
 };
 use crate::base::{FailureKind, Outcome, RSA_ONLY_SIGNS, json::Blob, log_liars, oaep_public_key};
-use quorate_client::{EncryptionContext, Key, KeyVersion, rsa::Oaep};
+use quorate_sdk::{EncryptionContext, Key, KeyVersion, rsa::Oaep};
 
 /// An `EncryptionAlgorithm` of RSA.
 pub(super) struct Algorithm {

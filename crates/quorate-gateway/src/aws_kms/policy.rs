@@ -11,7 +11,7 @@ use super::{
 };
 use crate::base::FailureKind;
 use axum::response::Response;
-use quorate_client::types::{SetKeyState, TagValue, authority::proof::Claim};
+use quorate_sdk::types::{SetKeyState, TagValue, authority::proof::Claim};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -17,7 +17,7 @@ use crate::{
     timing::{ROTATION_CHECK, ROTATION_RETRY},
 };
 use axum::response::Response;
-use quorate_client::{
+use quorate_sdk::{
     Key, KeySummary, KeyVersion, Millis,
     types::{SetKeyState, authority::proof::Claim},
 };

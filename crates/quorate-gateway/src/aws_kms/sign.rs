@@ -10,7 +10,7 @@ use crate::base::{
     shown_public_key,
 };
 use axum::response::Response;
-use quorate_client::{EncryptionContext, Key};
+use quorate_sdk::{EncryptionContext, Key};
 use serde::Deserialize;
 use serde_json::json;
 

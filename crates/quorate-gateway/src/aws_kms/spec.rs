@@ -2,7 +2,7 @@
 
 use super::{error::KmsError, tags};
 use crate::base::{FailureKind, RSA_ONLY_SIGNS, RsaPadding, Salt, rsa_creation_refusal};
-use quorate_client::{
+use quorate_sdk::{
     Key, Purpose, Suite,
     rsa::{Hash, OaepHash},
     types::SetKeyState,

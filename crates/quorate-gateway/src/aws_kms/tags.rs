@@ -12,7 +12,7 @@ use super::{
 };
 use crate::base::FailureKind;
 use axum::response::Response;
-use quorate_client::types::{
+use quorate_sdk::types::{
     SetKeyState, Tag, TagName, TagValue, authority::proof::Claim, key_state::MAX_TAGS,
 };
 use serde::Deserialize;

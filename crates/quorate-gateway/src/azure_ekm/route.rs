@@ -4,7 +4,7 @@
 //! has read first. So an identifier names one version here too: `ID-vN`.
 
 use crate::base::{Failure, FailureKind};
-use quorate_client::{KeyName, KeyVersion};
+use quorate_sdk::{KeyName, KeyVersion};
 use std::collections::BTreeMap;
 
 /// A call, with the external key identifier of its path.

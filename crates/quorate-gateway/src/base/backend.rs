@@ -26,10 +26,10 @@ use disk::{Disk, NO_JOURNAL};
 use entry::CachedKey;
 use freshness::Verdict;
 use news::News;
-use quorate_client::{
+use quorate_host::sync;
+use quorate_sdk::{
     Client, Key, KeyName, KeySummary, KeyVersion, Millis, Purpose, types::SetKeyState,
 };
-use quorate_host::sync;
 use second_look::{Looks, note_key};
 use std::{
     collections::HashMap,

@@ -2,7 +2,7 @@
 
 use super::{StartError, reload::read_secret};
 use crate::timing::DEFAULT_TIMEOUT_MS;
-use quorate_client::{Client, Endpoint};
+use quorate_sdk::{Client, Endpoint};
 use serde::Deserialize;
 use std::{
     path::{Path, PathBuf},

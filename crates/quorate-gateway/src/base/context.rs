@@ -4,7 +4,7 @@
 //! whole context refuses these labels.
 
 use super::{Failure, FailureKind};
-use quorate_client::EncryptionContext;
+use quorate_sdk::EncryptionContext;
 
 /// A value of the pair `protocol`. Stored ciphertexts depend on it, so it must never change.
 #[derive(Clone, Copy)]

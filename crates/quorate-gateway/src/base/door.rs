@@ -6,7 +6,7 @@ use super::{
 };
 use crate::timing::{ACCEPT_PAUSE, EXPIRY_CHECK, EXPIRY_NOTICE, FILE_CHECK, REFUSAL_PERIOD};
 use prometheus_client::metrics::counter::Counter;
-use quorate_client::{Claims, Client, Purpose};
+use quorate_sdk::{Claims, Client, Purpose};
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},

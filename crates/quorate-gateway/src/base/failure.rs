@@ -1,7 +1,7 @@
 //! The classification of failed requests, which each door translates into its protocol.
 
 use http::{HeaderName, StatusCode, header::RETRY_AFTER};
-use quorate_client::{
+use quorate_sdk::{
     CodecError, Error, ErrorKind,
     error_codes::{self as codes, Diagnostic},
 };
@@ -190,7 +190,7 @@ impl From<Failure> for tonic::Status {
 
 /// Logs the nodes that sent a wrong partial, for a protocol that has no field to name them in. The
 /// request has succeeded without them.
-pub(crate) fn log_liars(report: &quorate_client::Report) {
+pub(crate) fn log_liars(report: &quorate_sdk::Report) {
     for node in &report.liars {
         tracing::warn!(%node, "a node sent a partial that does not verify");
     }

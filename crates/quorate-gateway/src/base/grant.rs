@@ -1,7 +1,7 @@
 //! The end of the gateway's own grants, which is an outage unless operators hear of it in time.
 
 use crate::timing::GRANT_NOTICE_MS;
-use quorate_client::{Client, Error, GrantStatus, Key, Millis};
+use quorate_sdk::{Client, Error, GrantStatus, Key, Millis};
 use std::time::{Duration, SystemTime};
 
 /// Returns the end of the client's longest grant for a key, if it has one, and warns if it is near.

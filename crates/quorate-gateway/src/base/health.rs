@@ -1,7 +1,7 @@
 //! The nodes' health at the last check. It is unverified, and no request is refused because of it.
 
 use super::{Failure, FailureKind};
-use quorate_client::{Client, Key, NodeStatus, types::NodeEntry};
+use quorate_sdk::{Client, Key, NodeStatus, types::NodeEntry};
 
 /// The state of every node of the roster.
 #[derive(Clone, Debug, Default)]

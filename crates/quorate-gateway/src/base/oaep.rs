@@ -4,7 +4,7 @@
 //! no version, and binds no context. So a door must never take one kind for the other.
 
 use super::{Failure, FailureKind};
-use quorate_client::{Key, VerifyingKey, rsa::PublicKey};
+use quorate_sdk::{Key, VerifyingKey, rsa::PublicKey};
 
 /// Returns the public key of an RSA-OAEP key, and refuses every other key.
 pub(crate) fn oaep_public_key(key: &Key) -> Result<PublicKey, Failure> {

@@ -4,8 +4,8 @@
 //! the lines of another one. Strangers have a table of their own, so they displace no known caller.
 
 use super::{FailureKind, caller::Caller};
-use quorate_client::text::one_line;
 use quorate_host::sync;
+use quorate_sdk::text::one_line;
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},

@@ -129,7 +129,7 @@ pub(crate) fn secrets_equal(left: &[u8], right: &[u8]) -> bool {
 /// Reads a text file that other users must not be able to open.
 pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<String>, StartError> {
     require_private(path)?;
-    quorate_client::file::read_text(path, MAX_FILE).map_err(StartError::config)
+    quorate_sdk::file::read_text(path, MAX_FILE).map_err(StartError::config)
 }
 
 /// Fails if other users can open the file.

@@ -7,7 +7,7 @@ pub(crate) use rsa::{
 };
 
 use super::{Backend, Failure, FailureKind};
-use quorate_client::{
+use quorate_sdk::{
     Client, EncryptionContext, Error, Key, Report, Signature, Suite, Why, ecdsa, rsa::Hash,
 };
 use std::fmt;

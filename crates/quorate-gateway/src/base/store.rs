@@ -2,8 +2,8 @@
 
 use super::{Door, Failure, FailureKind, StartError};
 use crate::timing::{STORE_CHECK, STORE_SILENCE};
-use quorate_client::Claims;
 use quorate_records::{Error, HEAD, Location, Missing, Store, StoreKey};
+use quorate_sdk::Claims;
 use std::pin::pin;
 use tokio::time::timeout;
 

@@ -14,7 +14,7 @@ use crate::{
 use axum::{body::Body, response::Response};
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
-use quorate_client::types::order::MAX_VERSIONS;
+use quorate_sdk::types::order::MAX_VERSIONS;
 use serde_json::json;
 use time::{Duration, OffsetDateTime};
 

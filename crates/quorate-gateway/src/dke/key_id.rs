@@ -5,7 +5,7 @@
 //! mark the UUID. So every replica computes the same id, and another key of that name has another.
 
 use crate::microsoft::OaepKey;
-use quorate_client::KeyVersion;
+use quorate_sdk::KeyVersion;
 use sha2::{Digest, Sha256};
 
 /// Returns the id of a version, in lower case.

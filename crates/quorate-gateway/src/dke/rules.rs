@@ -2,7 +2,7 @@
 
 use super::user::{NameClaim, User};
 use crate::base::{Failure, FailureKind, StartError};
-use quorate_client::{KeyName, KeyVersion, file};
+use quorate_sdk::{KeyName, KeyVersion, file};
 use serde::Deserialize;
 use std::{collections::BTreeMap, path::Path};
 

@@ -97,8 +97,8 @@ impl From<Failure> for Error {
     }
 }
 
-impl From<quorate_client::Error> for Error {
-    fn from(error: quorate_client::Error) -> Self {
+impl From<quorate_sdk::Error> for Error {
+    fn from(error: quorate_sdk::Error) -> Self {
         Failure::from(error).into()
     }
 }

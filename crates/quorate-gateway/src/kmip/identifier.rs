@@ -4,7 +4,7 @@
 //! derives *some* key. The check keeps a mistyped identifier, another owner, or another Quorate key
 //! of the same name from yielding a wrong one unnoticed. It is public, and authenticates nothing.
 
-use quorate_client::KeyVersion;
+use quorate_sdk::KeyVersion;
 use sha2::{Digest, Sha256};
 
 /// The start of every such identifier, with the version of the format.

@@ -11,7 +11,7 @@ use super::{
     ttlv::{Blob, Item, Value},
 };
 use crate::base::{Failure, FailureKind};
-use quorate_client::{Client, EncryptionContext, Key, Purpose};
+use quorate_sdk::{Client, EncryptionContext, Key, Purpose};
 
 /// An operation's access to the cluster.
 pub(super) struct Source<'a> {

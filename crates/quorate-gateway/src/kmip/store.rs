@@ -13,9 +13,9 @@ use super::{
 };
 use crate::base::Failure;
 use index::Objects;
-use quorate_client::{Client, text};
 use quorate_host::sync;
 use quorate_records::{self as records, Kind, Needs, Turn};
+use quorate_sdk::{Client, text};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -12,7 +12,7 @@ use super::{
     ttlv::{Item, Value},
 };
 use crate::mutation::text_mutants;
-use quorate_client::KeyVersion;
+use quorate_sdk::KeyVersion;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{fs, path::Path};
 

@@ -6,7 +6,7 @@
 use super::{Result, read_stdin, with_backend};
 use crate::base::{Backend, ClientSettings, Protocol, refuse_alias};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::{Claims, Purpose};
+use quorate_sdk::{Claims, Purpose};
 use serde::{Deserialize, Serialize};
 use std::io::{self, Write};
 use zeroize::{ZeroizeOnDrop, Zeroizing};

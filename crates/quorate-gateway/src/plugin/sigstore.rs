@@ -10,7 +10,7 @@ use crate::base::{
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::Parser;
 use payload::Payload;
-use quorate_client::{
+use quorate_sdk::{
     Claims, Client, EncryptionContext, Error, Key, KeyVersion, MandateError, Purpose, Suite,
 };
 use serde_json::{Value, json};

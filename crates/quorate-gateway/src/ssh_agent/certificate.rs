@@ -2,7 +2,7 @@
 
 use super::wire;
 use base64::{Engine, engine::general_purpose::STANDARD};
-use quorate_client::file;
+use quorate_sdk::file;
 use std::path::Path;
 
 /// A certificate of OpenSSH, with the key that it certifies. Both are in SSH's encoding.

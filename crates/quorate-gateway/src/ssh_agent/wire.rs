@@ -2,7 +2,7 @@
 //! RFC 5656 and RSA as in RFC 8332.
 
 use crate::base::{Failure, FailureKind};
-use quorate_client::{Signature, ecdsa, ssh::RsaAlgorithm};
+use quorate_sdk::{Signature, ecdsa, ssh::RsaAlgorithm};
 
 /// A request that the agent serves.
 #[derive(Debug, PartialEq, Eq)]

@@ -16,8 +16,8 @@ pub(super) use names::check_prefix;
 use super::policy::{self, Policy};
 use crate::base::{Backend, Failure, FailureKind};
 use guess::{Fetched, Found};
-use quorate_client::{Key, KeyName, Purpose, types::SetKeyState};
 use quorate_host::sync;
+use quorate_sdk::{Key, KeyName, Purpose, types::SetKeyState};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex},

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::base::{Failure, FailureKind, Protocol, refuse_bulky_batch};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::{Key, KeyVersion, Purpose};
+use quorate_sdk::{Key, KeyVersion, Purpose};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -352,7 +352,7 @@ async fn require_context_to_write(
     Ok(())
 }
 
-fn decryption_failure(error: quorate_client::Error) -> Failure {
+fn decryption_failure(error: quorate_sdk::Error) -> Failure {
     let Failure { kind, message, .. } = error.into();
     // The text begins like OpenBao's for the same failure.
     Failure::new(kind, format!("cipher: message authentication failed: {message}"))

@@ -17,7 +17,7 @@
 use super::{batch::Results, fields::Bytes, tools::Algorithm};
 use crate::base::{Failure, FailureKind, Protocol};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use quorate_client::{Client, Derived, Key};
+use quorate_sdk::{Client, Derived, Key};
 
 /// The PRF of one key version under one encryption context.
 pub(super) struct Convergent<'a> {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::{Backend, Door, Failure, FailureKind, Peer};
 use http::request::Parts;
-use quorate_client::Client;
+use quorate_sdk::Client;
 
 /// All mounts of the door.
 pub(super) struct Engine {

@@ -17,7 +17,7 @@ use super::{
     now,
 };
 use crate::base::{Failure, FailureKind, RSA_ONLY_DECRYPTS, RSA_ONLY_SIGNS, refuse_alias};
-use quorate_client::{Key, Purpose};
+use quorate_sdk::{Key, Purpose};
 
 /// The family of Transit routes that a key supports.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -20,9 +20,9 @@ use crate::{
 use history::History;
 use key_check::KeyCheck;
 use path::{decode, encode};
-use quorate_client::{Client, EncryptionContext, KeyName, Plaintext, Purpose};
 use quorate_host::sync;
 use quorate_records::{Kind, Needs, Record, Store};
+use quorate_sdk::{Client, EncryptionContext, KeyName, Plaintext, Purpose};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex},

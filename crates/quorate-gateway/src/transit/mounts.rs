@@ -9,7 +9,7 @@ use super::{
     unsupported,
 };
 use crate::base::Failure;
-use quorate_client::types::key_state::MAX_DESCRIPTION;
+use quorate_sdk::types::key_state::MAX_DESCRIPTION;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 

@@ -12,7 +12,7 @@ use super::{
     unsupported, versioned,
 };
 use crate::base::{Failure, FailureKind, Protocol};
-use quorate_client::{Key, KeyVersion, rsa::Oaep};
+use quorate_sdk::{Key, KeyVersion, rsa::Oaep};
 
 /// Refuses the options of an item, and of its request, that an RSA-OAEP key cannot honour.
 pub(super) fn check_options(request: &KeyRequest<'_>, item: Fields<'_>) -> Result<(), Failure> {

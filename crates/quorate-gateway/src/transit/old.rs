@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::{Door, Failure, StartError};
 use prometheus_client::metrics::counter::Counter;
-use quorate_client::{
+use quorate_sdk::{
     Client, Format, KeyName,
     types::{
         CiphertextHeader,

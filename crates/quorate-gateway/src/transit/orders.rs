@@ -6,7 +6,7 @@
 use super::reply::{Reply, timestamp};
 use crate::base::{Failure, FailureKind, StartError};
 use http::StatusCode;
-use quorate_client::{
+use quorate_sdk::{
     Format, file,
     types::{
         Action, Order, Signed, SignedOrder,

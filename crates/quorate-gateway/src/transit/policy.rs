@@ -1,7 +1,7 @@
 //! A key's Transit settings. They are tags of its state, so all gateways read the same ones.
 
 use crate::base::{Failure, FailureKind};
-use quorate_client::{
+use quorate_sdk::{
     KeyVersion,
     types::{Disabled, SetKeyState, Tag, TagName, TagValue},
 };

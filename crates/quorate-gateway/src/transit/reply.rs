@@ -7,7 +7,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http::StatusCode;
-use quorate_client::Millis;
+use quorate_sdk::Millis;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use base64::{
     engine::GeneralPurpose,
     prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD},
 };
-use quorate_client::{MAX_SIGN_MESSAGE, rsa::Hash};
+use quorate_sdk::{MAX_SIGN_MESSAGE, rsa::Hash};
 
 /// The options of a request. As in OpenBao, they apply to all items of a batch.
 #[derive(Clone, Copy)]

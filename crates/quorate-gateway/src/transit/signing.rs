@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::{Encoding, Failure, FailureKind, Scheme, ToSign, ToVerify, secrets_equal};
 use base64::{engine::GeneralPurpose, prelude::BASE64_STANDARD};
-use quorate_client::{EncryptionContext, Key, MAX_SIGN_MESSAGE, Purpose};
+use quorate_sdk::{EncryptionContext, Key, MAX_SIGN_MESSAGE, Purpose};
 use serde_json::{Value, json};
 
 /// An input with the signature or MAC that is to be verified.

@@ -3,7 +3,7 @@
 use super::fields::{self, Bytes, Fields};
 use crate::base::Failure;
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::KeyVersion;
+use quorate_sdk::KeyVersion;
 
 /// Returns the text form of bytes that this version of a key has produced.
 pub(super) fn format(engine: &impl Engine, version: KeyVersion, bytes: &[u8]) -> String {

@@ -5,8 +5,8 @@ use super::{
     route::ServiceUrl,
 };
 use crate::base::{Door, ProviderSettings, Providers, SecretFile, StartError};
-use quorate_client::file;
 use quorate_issuer::{Condition, KeyCache};
+use quorate_sdk::file;
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,

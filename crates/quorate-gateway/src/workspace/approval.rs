@@ -6,10 +6,10 @@
 
 use super::{calls::Call, denied};
 use crate::base::{Door, Failure, FailureKind, StartError};
-use quorate_client::{
+use quorate_host::sync::lock;
+use quorate_sdk::{
     AskApproval, Client, EncryptionContext, Error, Hash, MissingCause, Purpose, Unapproved, Why,
 };
-use quorate_host::sync::lock;
 use sha2::{Digest, Sha256};
 use std::{
     sync::{Arc, Mutex},

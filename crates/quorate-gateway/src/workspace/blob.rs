@@ -10,7 +10,7 @@
 use super::request::{Document, MAX_KEY};
 use crate::base::{Failure, FailureKind};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use quorate_client::{KeyName, KeyVersion, Wrapped};
+use quorate_sdk::{KeyName, KeyVersion, Wrapped};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct WrappedKey {

@@ -13,7 +13,7 @@ use crate::base::{Failure, FailureKind, Peer, json::Blob, json_response, log_lia
 use axum::response::Response;
 use hmac::{Hmac, KeyInit, Mac};
 use http::StatusCode;
-use quorate_client::{Client, EncryptionContext, Key, Purpose, ToUnwrap, ToWrap};
+use quorate_sdk::{Client, EncryptionContext, Key, Purpose, ToUnwrap, ToWrap};
 use serde::Serialize;
 use sha2::Sha256;
 

@@ -21,8 +21,8 @@ use crate::{
 };
 use axum::response::Response;
 use http::StatusCode;
-use quorate_client::{Client, Key, jws::Object};
 use quorate_issuer::WebTarget;
+use quorate_sdk::{Client, Key, jws::Object};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::Path;

@@ -2,7 +2,7 @@
 //! for years: a change needs a new value of `FORMAT`.
 
 use crate::base::{Failure, FailureKind};
-use quorate_client::KeyVersion;
+use quorate_sdk::KeyVersion;
 use sha2::{Digest, Sha256};
 
 /// The `ciphertextMetadata`: `u8 format ‖ u32 key version`.

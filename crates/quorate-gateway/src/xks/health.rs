@@ -7,7 +7,7 @@ use crate::{
 };
 use axum::response::Response;
 use http::StatusCode;
-use quorate_client::{Error, Purpose, Why};
+use quorate_sdk::{Error, Purpose, Why};
 use serde::Serialize;
 use serde_json::json;
 use std::{collections::BTreeSet, num::NonZeroU32};

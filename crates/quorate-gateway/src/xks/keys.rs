@@ -16,7 +16,7 @@ use crate::{
 };
 use axum::response::Response;
 use http::StatusCode;
-use quorate_client::{Client, Error, Key, MAX_WRAP, Purpose, ToUnwrap, ToWrap, Wrapped};
+use quorate_sdk::{Client, Error, Key, MAX_WRAP, Purpose, ToUnwrap, ToWrap, Wrapped};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

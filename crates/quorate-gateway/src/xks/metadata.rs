@@ -2,7 +2,7 @@
 
 use super::Call;
 use crate::base::Failure;
-use quorate_client::Client;
+use quorate_sdk::Client;
 use serde::Deserialize;
 
 /// The body of a request without further parameters.

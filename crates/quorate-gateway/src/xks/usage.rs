@@ -2,7 +2,7 @@
 //! state the usage in a tag, and the proxy enforces it.
 
 use crate::base::{Backend, Failure, FailureKind};
-use quorate_client::{Key, types::SetKeyState};
+use quorate_sdk::{Key, types::SetKeyState};
 
 pub(super) const ENCRYPT: &str = "ENCRYPT";
 pub(super) const DECRYPT: &str = "DECRYPT";

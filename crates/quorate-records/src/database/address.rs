@@ -2,8 +2,8 @@
 
 use super::url::{Options, malformed};
 use crate::{error::Error, timing::CONNECT_WAIT};
-use quorate_client::file;
 use quorate_rpc::web;
+use quorate_sdk::file;
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use std::{fmt, fs::File, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 use tokio_postgres::{

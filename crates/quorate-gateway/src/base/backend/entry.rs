@@ -5,7 +5,7 @@ use crate::{
     base::{Failure, FailureKind},
     timing::GRANT_CHECK,
 };
-use quorate_client::{
+use quorate_sdk::{
     Cluster, Key, KeyName, KeyVersion, Millis, NodeIndex,
     news::Mark,
     types::{SetAccess, SetKeyState},

@@ -2,7 +2,7 @@
 //! (`docs/protocol/news.md`). Time is an argument, and only the gateway's monotonic clock counts.
 
 use crate::timing::{LONGEST_NEWS_RETRY, STALE_AFTER, STALE_PAUSES};
-use quorate_client::{KeyName, NodeIndex, news::Mark, types::StateRank};
+use quorate_sdk::{KeyName, NodeIndex, news::Mark, types::StateRank};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},

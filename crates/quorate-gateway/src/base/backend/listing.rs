@@ -2,7 +2,7 @@
 
 use super::Backend;
 use crate::base::{Failure, FailureKind};
-use quorate_client::{KeyName, KeySummary};
+use quorate_sdk::{KeyName, KeySummary};
 
 /// It sorts after every character of a key's name.
 const END: &str = "~";

@@ -5,7 +5,7 @@
 
 use super::{Backend, second_look::note_order};
 use crate::base::{Failure, FailureKind};
-use quorate_client::{
+use quorate_sdk::{
     Key, KeyVersion, MandateError, Mandated, Millis, Purpose, Suite,
     types::{SetKeyState, authority::proof::Claim},
 };

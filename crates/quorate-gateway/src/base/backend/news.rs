@@ -6,11 +6,11 @@ use super::{
     Backend,
     freshness::{Feed, Feeds, Outcome},
 };
-use quorate_client::{
+use quorate_host::sync;
+use quorate_sdk::{
     Error, ErrorKind, KeyName, NodeIndex,
     news::{Answer, Coverage, Cursor, MAX_NAMES},
 };
-use quorate_host::sync;
 use std::{
     collections::BTreeSet,
     sync::Mutex,

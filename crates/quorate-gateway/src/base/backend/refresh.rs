@@ -9,8 +9,8 @@ use crate::{
     base::{Failure, FailureKind, grant},
     timing::{GRANT_CHECK, KEY_IDLE, REVIEW_PAUSE, REVIEW_PAUSE_PER_KEY},
 };
-use quorate_client::Key;
 use quorate_host::sync;
+use quorate_sdk::Key;
 use std::{
     pin::pin,
     sync::atomic::Ordering,

@@ -5,7 +5,7 @@ use crate::{
     base::{Failure, FailureKind},
     timing::now,
 };
-use quorate_client::{Deletion, Key, is_retired, types::SetKeyState};
+use quorate_sdk::{Deletion, Key, is_retired, types::SetKeyState};
 
 impl Backend {
     pub(crate) fn allowing_retired(self, allows_retired: bool) -> Self {

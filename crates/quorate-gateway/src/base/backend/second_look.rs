@@ -11,8 +11,8 @@ use crate::{
     timing::{LOOK_PAUSE, LOOK_PAUSE_OF_KEY, TAKE_OVER_RETRY},
 };
 use futures_util::future::join_all;
-use quorate_client::{Key, MandateError};
 use quorate_host::sync;
+use quorate_sdk::{Key, MandateError};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, HashMap},

@@ -1,7 +1,7 @@
 //! What a caller chooses about an RSA signature, and the doors' refusals of all else with RSA.
 
 use crate::base::{Failure, FailureKind};
-use quorate_client::{
+use quorate_sdk::{
     Key,
     rsa::{Hash, Message, Padding, PublicKey},
 };

@@ -1,7 +1,7 @@
 //! The check of clients' certificates.
 
 use super::{ClientNames, leaf::Leaf, reasons};
-use quorate_client::x509;
+use quorate_sdk::x509;
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
     SignatureScheme,

@@ -1,8 +1,8 @@
 //! The end of a certificate's validity, which webpki does not expose.
 
 use crate::timing::{CLIENT_EXPIRY_DIVISOR, EXPIRY_CHECK, EXPIRY_NOTICE};
-use quorate_client::x509;
 use quorate_host::sync;
+use quorate_sdk::x509;
 use rustls::pki_types::CertificateDer;
 use std::{collections::HashMap, ops::Range, sync::Mutex, time::Instant};
 use time::OffsetDateTime;

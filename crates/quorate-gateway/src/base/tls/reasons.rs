@@ -1,6 +1,6 @@
 //! The failures of TLS in an operator's words, each with its cure.
 
-use quorate_client::Millis;
+use quorate_sdk::Millis;
 use rustls::{
     AlertDescription as Alert, CertificateError, Error, InconsistentKeys,
     PeerIncompatible as Incompatible, pki_types::UnixTime,

@@ -5,7 +5,7 @@ use crate::{
     plugin::{Result, read_stdin},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::{MAX_SIGN_MESSAGE, rsa::Hash};
+use quorate_sdk::{MAX_SIGN_MESSAGE, rsa::Hash};
 use serde_json::Value;
 use sha2::{Digest, Sha256, Sha384, Sha512};
 use std::io::{self, Read};

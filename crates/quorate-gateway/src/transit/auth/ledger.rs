@@ -9,9 +9,9 @@ use crate::{
     base::{Door, Failure, FailureKind, StartError},
     timing::{LEDGER_MARGIN, TOKEN_CLOCK_SKEW},
 };
-use quorate_client::Millis;
 use quorate_host::{durable, sync};
 use quorate_records::{Change, Error, Kind, Missing, Store, other_places};
+use quorate_sdk::Millis;
 use std::{
     collections::{HashMap, HashSet},
     fs, io,

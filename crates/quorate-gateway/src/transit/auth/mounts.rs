@@ -11,8 +11,8 @@ use crate::{
     transit::route::check_mount,
 };
 use futures_util::future::join_all;
-use quorate_client::{Millis, file};
 use quorate_issuer::{Condition, KeyCache, Verifier, Web, require_owner};
+use quorate_sdk::{Millis, file};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{

@@ -9,7 +9,7 @@ use super::terms::Terms;
 use crate::base::secrets_equal;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use hmac::{Hmac, KeyInit, Mac};
-use quorate_client::Millis;
+use quorate_sdk::Millis;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use std::{collections::BTreeMap, fmt};

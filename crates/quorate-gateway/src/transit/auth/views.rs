@@ -5,7 +5,7 @@ use super::{
     token::{Kind, Method, Token},
 };
 use crate::transit::reply::{Reply, timestamp};
-use quorate_client::Millis;
+use quorate_sdk::Millis;
 use serde_json::{Value, json};
 
 impl Caller {

@@ -9,11 +9,11 @@ use crate::{
     timing::TRANSIT_ROTATION_RETRY,
     transit::policy::Policy,
 };
-use quorate_client::{
+use quorate_host::sync;
+use quorate_sdk::{
     Key, Millis, Purpose, Suite,
     types::{SetKeyState, authority::proof::Claim, key_state::DELETION_WAIT},
 };
-use quorate_host::sync;
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     sync::{Arc, Mutex},

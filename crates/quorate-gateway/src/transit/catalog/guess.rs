@@ -6,8 +6,8 @@
 use super::{Catalog, Known, Mount, Source};
 use crate::base::Failure;
 use futures_util::future::{join, join_all, maybe_done, try_join};
-use quorate_client::{Key, types::SetKeyState};
 use quorate_host::sync;
+use quorate_sdk::{Key, types::SetKeyState};
 use std::future::pending;
 
 /// States that a look-up has already fetched, by the keys' own names.

@@ -6,7 +6,7 @@ use crate::{
     transit::policy::{Policy, set_tag, tag},
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
-use quorate_client::{
+use quorate_sdk::{
     KeyName, Millis, Purpose, Suite,
     types::{Disabled, SetKeyState},
 };

@@ -10,7 +10,7 @@
 
 use super::Mount;
 use crate::base::Failure;
-use quorate_client::KeyName;
+use quorate_sdk::KeyName;
 
 /// Checks the value of `--key-prefix`.
 pub(in crate::transit) fn check_prefix(prefix: &str) -> Result<(), &'static str> {

@@ -5,7 +5,7 @@ use crate::{
     base::{Failure, FailureKind},
     transit::{KeyRequest, fields::Fields, policy::Policy, reply::Reply, unsupported},
 };
-use quorate_client::{KeyVersion, types::Disabled};
+use quorate_sdk::{KeyVersion, types::Disabled};
 
 /// Changes the settings of a key with this newest version, or refuses.
 type Edit<'a> = &'a (dyn Fn(&mut Policy, u32) -> Result<(), Failure> + Sync);

@@ -17,7 +17,7 @@ use crate::{
         unsupported,
     },
 };
-use quorate_client::{Purpose, Suite, types::Action};
+use quorate_sdk::{Purpose, Suite, types::Action};
 
 /// The key that a request asks for.
 struct Wanted {

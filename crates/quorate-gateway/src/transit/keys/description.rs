@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::Key;
+use quorate_sdk::Key;
 use serde_json::{Value, json};
 
 pub(in crate::transit) async fn list(

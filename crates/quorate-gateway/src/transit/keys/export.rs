@@ -10,7 +10,7 @@ use crate::{
     },
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::Key;
+use quorate_sdk::Key;
 use serde_json::{Map, json};
 
 pub(in crate::transit) async fn export(

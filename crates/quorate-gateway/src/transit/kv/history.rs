@@ -5,8 +5,8 @@ use crate::{
     transit::reply::timestamp,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::Millis;
 use quorate_records::MAX_RECORD;
+use quorate_sdk::Millis;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;

@@ -4,9 +4,9 @@
 //! name the key, so the first one decides, and stores of earlier releases need no new record.
 
 use super::note_needs;
-use quorate_client::Client;
 use quorate_host::sync;
 use quorate_records::{Error, Kind, Needs, Store, Turn};
+use quorate_sdk::Client;
 use std::sync::Mutex;
 
 /// A gateway's key, with what is known of its use in the store.

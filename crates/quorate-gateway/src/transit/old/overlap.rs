@@ -5,7 +5,7 @@
 
 use super::OldKey;
 use crate::{base::refuse_oaep, timing::VERSION_WARNING};
-use quorate_client::{Key, KeyName, KeyVersion};
+use quorate_sdk::{Key, KeyName, KeyVersion};
 use std::sync::{Arc, atomic::Ordering};
 
 impl OldKey {

@@ -11,8 +11,8 @@ use crate::{
         fields::{self, Bytes, Fields, SecretJson},
     },
 };
-use quorate_client::KeyVersion;
 use quorate_issuer::WebTarget;
+use quorate_sdk::KeyVersion;
 use serde_json::{Value, json};
 use std::{
     path::Path,

@@ -1,0 +1,181 @@
+//! Brings a folder up to date from the coordinators, and holds it against the cluster.
+
+use super::{
+    Arrangement, BackupError, BackupState, Backups, Copied, Expected, Folder, ShortVersion,
+    contents,
+    copy::Copier,
+    folder::{ROSTER, stored_chain},
+};
+use quorate_crypto::IdentityKey;
+use quorate_host::durable;
+use quorate_recovery::{Authored, Remains, VersionId};
+use quorate_sdk::{ListedKey, internal::BackupStatus};
+use quorate_types::{Cluster, KeyName, KeyVersion, Millis, RosterChain};
+use std::path::Path;
+
+/// The step that a fetch has reached.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum FetchProgress<'a> {
+    /// A coordinator brings its own folder up to date.
+    Pass(&'a BackupStatus),
+    /// This many of a coordinator's files are done, of that many.
+    Files(usize, usize),
+    /// The folder is being verified.
+    Verifying,
+}
+
+/// The result of a fetch.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Fetched {
+    /// What was copied, and what went wrong on the way.
+    pub copied: Copied,
+    /// The folder as it is now.
+    pub folder: Folder,
+    /// Whether nodes deal to custodians; `None` if too few have answered.
+    pub state: Option<BackupState>,
+    /// The covered versions in the coordinator's list of keys that the folder does not restore, or
+    /// the reason for which the folder could not be compared with the cluster.
+    pub missing: Result<Vec<ShortVersion>, BackupError>,
+}
+
+impl Backups<'_> {
+    /// Asks for a pass, copies from every coordinator what `dir` lacks or has damaged, and verifies
+    /// `dir`. It then signs a manifest of the state. It deletes nothing and replaces no intact file of
+    /// a coordinator, so it can be repeated after any interruption. It blocks its thread while it
+    /// reads and writes files.
+    ///
+    /// # Errors
+    /// Fails if `dir` cannot be written, is of another cluster, or has no backup afterwards, and if
+    /// no coordinator lists its files.
+    pub async fn fetch(
+        &self,
+        dir: &Path,
+        progress: impl FnMut(FetchProgress<'_>),
+    ) -> Result<Fetched, BackupError> {
+        self.fetch_and(Folder::open, dir, progress).await
+    }
+
+    /// Like [`Self::fetch`], and verifies with [`Folder::open_in_parts`], which needs far less memory.
+    ///
+    /// # Errors
+    /// As [`Self::fetch`].
+    pub async fn fetch_in_parts(
+        &self,
+        dir: &Path,
+        progress: impl FnMut(FetchProgress<'_>),
+    ) -> Result<Fetched, BackupError> {
+        self.fetch_and(Folder::open_in_parts, dir, progress).await
+    }
+
+    async fn fetch_and(
+        &self,
+        open: fn(&Path, Expected<'_>) -> Result<Folder, BackupError>,
+        dir: &Path,
+        mut progress: impl FnMut(FetchProgress<'_>),
+    ) -> Result<Fetched, BackupError> {
+        self.operator.reader.try_newer_roster().await;
+        let cluster = self.operator.cluster();
+        let is_roster_current = has_roster(dir, &cluster)?;
+        // The keys are listed first, so that one which is created meanwhile is not missed. Without
+        // the nodes the files are still copied: that is when they are needed most.
+        let (arrangement, keys) = (self.arrangement().await, self.operator.listed_keys().await);
+        let mut copier = Copier::new(dir);
+        if let Ok(arrangement) = &arrangement {
+            let order = arrangement.newest().ok_or(BackupError::Off)?.hash();
+            if arrangement.state() == BackupState::On {
+                let pass = self.wait(&order, |status| progress(FetchProgress::Pass(status))).await;
+                copier.note_pass(pass, &order);
+            }
+        }
+        let coordinators = self.operator.reader.links().coordinators.clone();
+        let files = |done, total| progress(FetchProgress::Files(done, total));
+        let mut copied = copier.run(&coordinators, files).await?;
+        if !is_roster_current && dir.is_dir() {
+            let text = RosterChain(cluster.chain().to_vec()).to_text();
+            durable::replace(&dir.join(ROSTER), text.as_bytes(), 0o600)
+                .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
+        }
+        progress(FetchProgress::Verifying);
+        let mut folder = open(dir, Expected::Cluster(&cluster))?;
+        if let Err(error) = folder.sign_contents(dir, self.operator.identity()) {
+            copied.warnings.push(format!("the manifest is not written: {error}"));
+        }
+        let state = arrangement.as_ref().ok().map(Arrangement::state);
+        let missing = arrangement.and_then(|known| folder.compare(&known, &keys?, self.now()));
+        Ok(Fetched { copied, folder, state, missing })
+    }
+}
+
+/// Returns whether a folder's roster file has this chain, or a longer one.
+fn has_roster(dir: &Path, cluster: &Cluster) -> Result<bool, BackupError> {
+    match stored_chain(dir).and_then(|chain| Cluster::from_genesis(&chain.0).ok()) {
+        Some(stored) if stored.fingerprint() != cluster.fingerprint() => {
+            Err(BackupError::OtherCluster(vec![*stored.fingerprint()]))
+        }
+        Some(stored) => Ok(matches!(stored.extended(cluster.chain()), Ok(None))),
+        None => Ok(false),
+    }
+}
+
+impl Folder {
+    /// Replaces the signed manifest, unless that would hide a loss. A crash leaves the earlier one, all of
+    /// whose frames the folder still has.
+    fn sign_contents(&mut self, dir: &Path, operator: &IdentityKey) -> Result<(), BackupError> {
+        let Some(list) = self.contents.clone().filter(|_| !self.is_incomplete) else {
+            return Ok(());
+        };
+        let (path, mut volume) = (dir.join(contents::FILE), Remains::default());
+        volume.add(&Authored::sign(list, operator));
+        durable::replace(&path, &volume.to_volume(), 0o600)
+            .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
+        self.damaged.retain(|file| file.path != path);
+        Ok(())
+    }
+
+    /// Returns the listed versions that the newest order covers, and that this folder lacks.
+    fn compare(
+        &self,
+        arrangement: &Arrangement,
+        keys: &[ListedKey],
+        now: Millis,
+    ) -> Result<Vec<ShortVersion>, BackupError> {
+        let Some((newest, order)) = arrangement.newest().zip(arrangement.order()) else {
+            return Ok(Vec::new());
+        };
+        let Some(generation) = order.generation.as_ref().map(|generation| generation.hash()) else {
+            return Ok(Vec::new());
+        };
+        if self.summary.papers.decree(&newest.hash()).is_none() {
+            let order = newest.hash().short();
+            return Err(BackupError::Stale(format!("no coordinator's files have order {order}")));
+        }
+        // The roster file may be newer than the volumes, and a restore follows the newest roster.
+        if self.summary.doubts.lacks_seal {
+            let text = "no coordinator's files have the whole seal of the newest roster";
+            return Err(BackupError::Stale(text.into()));
+        }
+        let backed_up = self.summary.backed_up(&generation);
+        let short = |id: VersionId| {
+            let Some(version) = self.summary.versions.get(&id) else {
+                return Some(ShortVersion::absent(id));
+            };
+            let undealt = (0, version.needed);
+            let (dealers, t) = backed_up(version).unwrap_or(undealt);
+            (dealers < t).then_some(ShortVersion { id, dealers, needed: Some(t) })
+        };
+        let versions = keys.iter().flat_map(|key| living_versions(key, now));
+        Ok(versions.filter(|id| order.coverage.includes(&id.0)).filter_map(short).collect())
+    }
+}
+
+fn living_versions(key: &ListedKey, now: Millis) -> Vec<VersionId> {
+    let is_living =
+        key.is_created() && !key.is_destroyed() && key.deletion.is_none_or(|at| at > now.0);
+    let Some(name) = key.name.parse::<KeyName>().ok().filter(|_| is_living) else {
+        return Vec::new();
+    };
+    let numbers = key.older.iter().map(|older| older.version).chain([key.version]);
+    numbers.filter_map(KeyVersion::new).map(|version| (name.clone(), version)).collect()
+}

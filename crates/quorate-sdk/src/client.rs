@@ -1,0 +1,358 @@
+//! The client, the state that its clones share, and the look-up of keys.
+
+pub(crate) mod builder;
+mod disks;
+pub(crate) mod knowledge;
+mod overview;
+mod routing;
+mod tls_root;
+
+use crate::{
+    client::builder::ClientBuilder,
+    disk::{
+        home::Home, journal::Journal, owner_rule::OwnerPin, pins::Pins, statements::Statements,
+    },
+    error::Error,
+    key::{Key, state::is_local},
+    network::{lookout::Lookout, routes::Routes},
+    operation::{ecdsa::stock::Stocks, rsa::absences::Absences, sign::pool::NoncePool},
+    request::{
+        answers::AnswerOpener,
+        approval::Approving,
+        callers::Callers,
+        demands::{CanaryDemands, KnownDemands},
+        distances::Distances,
+        queue::Queue,
+        report::{GrantEnds, Report},
+        sharing::Sharing,
+    },
+    trust::state::Trusted,
+};
+use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+/// A client of one cluster. Cheap to clone; all clones share keys, sessions and
+/// connections.
+///
+/// ```no_run
+/// use quorate_sdk::{Client, EncryptionContext};
+///
+/// # async fn example() -> Result<(), quorate_sdk::Error> {
+/// let client = Client::open("quorate-dev/client")?;
+/// let context = EncryptionContext::from_pairs([("app", "payroll")])?;
+///
+/// let key = client.key("demo").await?;
+/// let ciphertext = client.encrypt(&key, b"a secret", &context).await?;
+/// let plaintext = client.decrypt(&ciphertext, &context).await?;
+/// assert_eq!(&plaintext[..], b"a secret");
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Client(pub(crate) Arc<Inner>, pub(crate) Arc<Claims>, pub(crate) Approving);
+
+/// The state that the clones of a client share.
+pub struct Inner {
+    pub(crate) identity: IdentityKey,
+    pub(crate) trusted: Trusted,
+    pub(crate) home: Option<Home>,
+    pub(crate) journal: Option<Journal>,
+    pub(crate) routes: Routes,
+    pub(crate) pins: Pins,
+    pub(crate) owner_pin: OwnerPin,
+    pub(crate) demands: KnownDemands,
+    pub(crate) answers: AnswerOpener,
+    pub(crate) nonces: NoncePool,
+    pub(crate) stocks: Stocks,
+    pub(crate) absences: Absences,
+    pub(crate) distances: Distances,
+    pub(crate) queue: Queue,
+    /// `None` if all calls wait in the order of their arrival.
+    pub(crate) callers: Option<Callers>,
+    /// `None` if every call has its own request.
+    pub(crate) sharing: Option<Sharing>,
+    pub(crate) canary_demands: CanaryDemands,
+    pub(crate) statements: Arc<Statements>,
+    pub(crate) grant_ends: GrantEnds,
+    pub(crate) timeout: Duration,
+    pub(crate) clock: fn() -> Millis,
+    /// Whether a client asks as operators do.
+    pub(crate) is_reader: std::sync::atomic::AtomicBool,
+}
+
+impl Inner {
+    /// Returns the time by the client's clock.
+    pub fn now(&self) -> Millis {
+        (self.clock)()
+    }
+
+    /// Returns the home, unless the client keeps all in memory.
+    pub fn home(&self) -> Option<&Home> {
+        self.home.as_ref()
+    }
+
+    /// Returns the pins.
+    pub fn pins(&self) -> &Pins {
+        &self.pins
+    }
+
+    /// Returns what the client knows about silent coordinators.
+    pub fn lookout(&self) -> &Arc<Lookout> {
+        &self.routes.lookout
+    }
+
+    /// Sets whether the client asks as operators do.
+    pub fn set_reader(&self, is_reader: bool) {
+        self.is_reader.store(is_reader, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// Returns whether the client asks for all that operators read.
+    pub fn reads_all(&self) -> bool {
+        self.cluster().roster().is_operator(&self.identity.public())
+            || self.is_reader.load(std::sync::atomic::Ordering::Relaxed)
+    }
+}
+
+/// Opening a client, its claims, and the look-up of keys.
+impl Client {
+    /// Opens the client of a home directory, which uses the cluster's coordinators. The first call
+    /// connects. Use [`Client::builder`] for a sealed identity key or other options.
+    ///
+    /// Must be called inside a tokio runtime.
+    ///
+    /// # Errors
+    /// [`Error::Home`] if the home directory is missing, incomplete or damaged.
+    pub fn open(home: impl Into<PathBuf>) -> Result<Self, Error> {
+        Self::builder().home(home).build()
+    }
+
+    /// Returns a builder for a client with options.
+    #[must_use]
+    pub fn builder() -> ClientBuilder {
+        ClientBuilder::default()
+    }
+
+    /// Returns a clone whose requests state these claims about their caller, in place of earlier
+    /// claims. The clone shares keys and connections, so a server can make one for each call.
+    ///
+    /// Nodes log the claims, and grants can require some. No ciphertext is bound to them. Nodes and
+    /// coordinators of release 0.1.0 refuse requests with claims.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let claims = quorate_sdk::Claims::from_pairs([("pipeline", "nightly")])?;
+    /// let signature = client.with_claims(claims).sign("release", b"v1.2.3").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn with_claims(&self, claims: Claims) -> Self {
+        Self(Arc::clone(&self.0), Arc::new(claims), self.2.clone())
+    }
+
+    /// Returns the state on which `quorate-operator` builds. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inner(&self) -> &Inner {
+        &self.0
+    }
+
+    /// Returns the claims that this client's requests state.
+    #[must_use]
+    pub fn claims(&self) -> &Claims {
+        &self.1
+    }
+
+    /// Returns the end of this client's grant for the key of a report, as the nodes last stated it.
+    /// Returns `None` if the grant has no end within 30 days.
+    #[must_use]
+    pub fn grant_ends(&self, report: &Report) -> Option<Millis> {
+        self.0.grant_ends.get(&report.epoch?)
+    }
+
+    /// Returns the folder of this client's journal, if it keeps one.
+    #[must_use]
+    pub fn journal(&self) -> Option<&Path> {
+        self.0.journal.as_ref().map(|journal| journal.dir.as_path())
+    }
+
+    /// Returns the public key by which nodes identify this client.
+    #[must_use]
+    pub fn identity(&self) -> PublicKey {
+        self.0.identity.public()
+    }
+
+    /// Returns the newest verified roster chain that the client knows.
+    #[must_use]
+    pub fn cluster(&self) -> Arc<Cluster> {
+        self.0.cluster()
+    }
+
+    /// Fetches, verifies and pins the newest version of a key, by its name or an alias.
+    ///
+    /// A key that decrypts comes with [its state](Key::state), which is fetched at the same time. If it
+    /// awaits deletion or is destroyed, the key is returned, and encryption under it refuses.
+    ///
+    /// If the cluster is unreachable or does not show the key to this client, returns the newest
+    /// pinned version with the last state that the client saw, so that encryption keeps working. They
+    /// may precede a deletion, or a rotation, even one that made the key hybrid.
+    ///
+    /// # Errors
+    /// [`Error::UnknownKey`], or [`Error::Verification`] with the party that sent a record which
+    /// does not verify or contradicts the pin.
+    pub async fn key(&self, name: &str) -> Result<Key, Error> {
+        self.0.beside_state(&key_name(name)?, Box::pin(self.key_record(name)), is_local).await
+    }
+
+    /// Looks a key up like [`Client::key`], without its state. It is for callers that do not encrypt, or
+    /// that follow the state themselves. Not a stable interface.
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    #[doc(hidden)]
+    pub async fn key_record(&self, name: &str) -> Result<Key, Error> {
+        let name = key_name(name)?;
+        match self.0.newest_key(&name, false).await {
+            // The name may be an alias, unless it is pinned as the name of a key.
+            Err(error) if error.is_key_unseen() && self.0.newest_pin(&name)?.is_none() => {
+                match self.0.resolve(&name).await? {
+                    Some(key) => self.0.newest_key(&key, false).await,
+                    None => Err(error),
+                }
+            }
+            // Encryption needs neither the cluster nor a grant, so the pin is enough.
+            Err(error) if error.is_outage() || error.is_denied() => {
+                self.pinned_record(name)?.ok_or(error)
+            }
+            other => other,
+        }
+    }
+
+    /// Returns the newest pinned version of a key, by its name or an alias, without asking the
+    /// cluster. The key may have been rotated or deleted since it was pinned.
+    ///
+    /// # Errors
+    /// If the name is invalid, or a pin is unreadable or does not verify.
+    pub fn pinned_key(&self, name: &str) -> Result<Option<Key>, Error> {
+        Ok(self.pinned_record(key_name(name)?)?.map(|key| self.0.with_pinned_state(key)))
+    }
+
+    fn pinned_record(&self, name: KeyName) -> Result<Option<Key>, Error> {
+        // Keys are pinned under their own names, so an alias needs its pin too.
+        let name = self.0.believed_alias(&name)?.unwrap_or(name);
+        match self.0.newest_pin(&name)? {
+            Some(version) => self.0.pinned_key(&name, version),
+            None => Ok(None),
+        }
+    }
+
+    /// Returns one version of a key from its pin, or else fetches, verifies and pins it.
+    ///
+    /// A pinned version comes with the last state that the client saw, so it has
+    /// [the risk of a kept key](Key#data-loss). [`Client::key`] brings that state up to date.
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    pub async fn key_version(&self, name: &str, version: KeyVersion) -> Result<Key, Error> {
+        let named = key_name(name)?;
+        match self.0.known_version(&named, version)? {
+            Some(key) if is_local(&key) => Ok(self.0.with_last_state(key).await),
+            Some(key) => Ok(key),
+            None => {
+                let record = Box::pin(self.version_record(name, version));
+                self.0.beside_state(&named, record, is_local).await
+            }
+        }
+    }
+
+    /// Is to [`Client::key_version`] what [`Client::key_record`] is to [`Client::key`]. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    #[doc(hidden)]
+    pub async fn version_record(&self, name: &str, version: KeyVersion) -> Result<Key, Error> {
+        let name = key_name(name)?;
+        match self.0.key_version(&name, version).await {
+            // A pinned name is never tried as an alias, or a false "not found" could redirect it.
+            Err(error) if error.is_key_unseen() && self.0.newest_pin(&name)?.is_none() => {
+                match self.0.resolve(&name).await? {
+                    Some(key) => self.0.key_version(&key, version).await,
+                    None => Err(error),
+                }
+            }
+            other => other,
+        }
+    }
+
+    /// Returns all versions of a key up to `newest`, ascending. Fetches those that have no pin, and
+    /// leaves out [those that are out of reach](Self::unreachable_versions).
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    pub async fn versions(&self, newest: &Key) -> Result<Vec<Key>, Error> {
+        let mut versions = Vec::new();
+        for version in (1..newest.version().get()).filter_map(KeyVersion::new) {
+            match self.0.key_version(newest.name(), version).await {
+                Ok(key) if newest.state().is_some() => versions.push(self.0.with_pinned_state(key)),
+                Ok(key) => versions.push(key),
+                // This version's ceremony never finished, and the next version replaced it.
+                Err(error) if error.is_key_unseen() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        versions.push(newest.clone());
+        Ok(versions)
+    }
+
+    /// Returns the versions that an ascending list of a key's versions lacks, and that nodes which do
+    /// not answer may hold. A list without gaps costs no call.
+    pub async fn unreachable_versions(&self, listed: &[Key]) -> Vec<KeyVersion> {
+        let Some(newest) = listed.last() else { return Vec::new() };
+        let older = (1..newest.version().get()).filter_map(KeyVersion::new);
+        let mut gaps =
+            Vec::from_iter(older.filter(|v| listed.binary_search_by_key(v, Key::version).is_err()));
+        if !gaps.is_empty() {
+            let destroyed =
+                Box::pin(self.0.destroyed_versions(newest.name())).await.unwrap_or_default();
+            gaps.retain(|version| !destroyed.contains(version));
+        }
+        let mut unreachable = Vec::new();
+        for version in gaps {
+            let found = self.0.fresh_version(newest.name(), version).await;
+            unreachable.extend(found.is_err_and(|e| e.is_key_unreachable()).then_some(version));
+        }
+        unreachable
+    }
+
+    /// Fetches the roster chain, and keeps it if it extends the known one. The client does this
+    /// automatically before it fetches its first key.
+    ///
+    /// # Errors
+    /// [`Error::Verification`] if a party sends a chain that contradicts the known one.
+    pub async fn refresh_roster(&self) -> Result<(), Error> {
+        self.0.refresh_roster().await
+    }
+}
+
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Client").field("identity", &self.identity()).finish_non_exhaustive()
+    }
+}
+
+impl Inner {
+    pub(crate) fn cluster(&self) -> Arc<Cluster> {
+        self.trusted.cluster()
+    }
+}
+
+/// Parses a key's name that a caller has passed.
+pub fn key_name(name: &str) -> Result<KeyName, Error> {
+    name.parse().map_err(|e: quorate_types::NameError| Error::Invalid(e.to_string()))
+}

@@ -1,0 +1,105 @@
+//! Wrapping with a trial decryption that needs no second request.
+
+use super::{
+    KeyInput, ProofCheck, Proven, ToWrap, Wrapped, check_lengths, combine, hybrid::Agreed,
+};
+use crate::{
+    client::Client,
+    error::Error,
+    key::Key,
+    request::{Call, Collection, Failed, Work, report::Report},
+};
+use quorate_crypto::wrap::{self, Nonce, OneTimeKey};
+use quorate_rpc::BoxFuture;
+use quorate_types::{EncryptionContext, Operation};
+use std::sync::Arc;
+use zeroize::Zeroizing;
+
+/// Wrapping with a trial decryption.
+impl Client {
+    /// Wraps one item as [`Client::wrap`] does, and returns a check that the result can be unwrapped.
+    ///
+    /// The check's one-time key is computed a second time from the nodes' verified partials. It
+    /// detects a fault of this machine's memory or processor before the plaintext is discarded.
+    ///
+    /// # Errors
+    /// The same as for [`Client::wrap`].
+    pub async fn wrap_with_check(
+        &self,
+        key: &Key,
+        item: ToWrap<'_>,
+        context: &EncryptionContext,
+    ) -> Result<(Wrapped, WrapCheck, Report), Error> {
+        key.must_allow(Operation::Wrap)?;
+        check_lengths(&[item])?;
+        let nonce = wrap::draw_nonce(item.plaintext, item.other_data, &mut rand::rng());
+        let inputs = [KeyInput { header: Vec::new(), nonce }];
+        let work = CombinedTwice(Proven { inputs: &inputs, context });
+        // One key seals now. Its twin goes into the check, which opens the result with it.
+        let ([sealing_key, opening_key], report) =
+            self.work(key, &work).await.map_err(Failed::into_error)?;
+        // The request may have brought the new roster, and followed the name to another key.
+        self.0.require_believed(key).await?;
+        let mut ciphertext = item.plaintext.to_vec();
+        let tag = sealing_key.seal(item.other_data, &mut ciphertext);
+        Ok((Wrapped { nonce, ciphertext, tag }, WrapCheck { nonce, key: opening_key }, report))
+    }
+}
+
+/// A trial decryption of one result of [`Client::wrap_with_check`]. Its key is wiped on drop.
+pub struct WrapCheck {
+    nonce: Nonce,
+    key: OneTimeKey,
+}
+
+impl WrapCheck {
+    /// Returns whether `wrapped` unwraps to the item's plaintext.
+    #[must_use]
+    pub fn confirms(self, wrapped: &Wrapped, item: ToWrap<'_>) -> bool {
+        let mut plaintext = Zeroizing::new(wrapped.ciphertext.clone());
+        // The key is already derived, so a damaged nonce would not fail the tag here. It would fail
+        // every later unwrapping.
+        wrapped.nonce == self.nonce
+            && self.key.open(item.other_data, &mut plaintext, &wrapped.tag).is_ok()
+            // Both sides are the caller's own plaintext, so the time of the comparison reveals nothing.
+            && *plaintext == item.plaintext
+    }
+}
+
+/// A request for one one-time key, whose partials are combined twice.
+struct CombinedTwice<'a>(Proven<'a>);
+
+impl Work for CombinedTwice<'_> {
+    type Output = ([OneTimeKey; 2], Report);
+
+    fn operation(&self) -> Operation {
+        self.0.operation()
+    }
+
+    fn items(&self) -> Arc<[Vec<u8>]> {
+        self.0.items()
+    }
+
+    fn context(&self) -> &EncryptionContext {
+        self.0.context()
+    }
+
+    fn attempt<'a>(&'a self, mut call: Call<'a>) -> BoxFuture<'a, Result<Self::Output, Failed>> {
+        Box::pin(async move {
+            if let Some(layout) = call.key.hybrid_layout() {
+                let request = Agreed { inputs: self.0.inputs, layout, context: self.0.context };
+                let (keys, report) = request.run(&mut call).await?;
+                return Ok((keys.map(|mut keys| keys.remove(0)), report));
+            }
+            let inputs: Vec<&KeyInput> = self.0.inputs.iter().collect();
+            let proofs = ProofCheck::new(&call, &inputs)?;
+            let quorum = Collection::new(&mut call, &proofs, true)?.gather(None).await?;
+            let one_time_key = || {
+                let key = combine(&call, &inputs, &quorum).pop().expect("one result for each item");
+                key.map_err(|error| Error::Invalid(error.to_string()))
+            };
+            // Combine twice on purpose: a copy of the first key would repeat a fault in it.
+            Ok(([one_time_key()?, one_time_key()?], call.report(&quorum)))
+        })
+    }
+}
