@@ -106,9 +106,8 @@ impl Sheet {
         if self.live(now).count() >= capacity {
             return Err(format!("a node keeps at most {capacity} postings of this kind"));
         }
-        // It replaces its author's earlier one, so it needs no limit for each signer. Whoever has a
-        // copy of that key could use up such a limit.
-        if vetoes_everything {
+        // Vetoes have a limit of their own. Whoever has a copy of a key could use up this one.
+        if matches!(new.posting.notice(), Notice::Veto(_)) {
             return Ok(());
         }
         // Whoever has announced a drain can still announce other decisions.

@@ -49,9 +49,9 @@ impl Rules {
         local: &Local,
         key: &KeyName,
     ) -> Result<Vec<(Hash, &Rule)>, Fault> {
-        let mut due = Vec::new();
+        let (is_due, mut due) = (cooling::due_check(local, Some(key)), Vec::new());
         for (held, rule) in self.of(key).iter().filter(|(_, rule)| !rule.replaces.is_empty()) {
-            if cooling::is_due(local, Some(key), held)? {
+            if is_due(held)? {
                 due.push(rule);
             }
         }

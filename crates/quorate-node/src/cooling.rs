@@ -23,6 +23,7 @@ use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Format, Hash, KeyName, Millis, Roster};
 use std::{
+    cell::Cell,
     collections::BTreeSet,
     sync::{Arc, Weak},
 };
@@ -35,9 +36,24 @@ pub(crate) const SECTIONS: [Section; 4] =
 /// The position of the announcements in [`SECTIONS`].
 const WAITING: usize = 1;
 
+/// Returns [`is_due`] for many postings, which brings the marks up to date only once.
+pub(crate) fn due_check<'a>(
+    local: &'a Local,
+    key: Option<&'a KeyName>,
+) -> impl Fn(&Held) -> Result<bool, Fault> + 'a {
+    let is_settled = Cell::new(false);
+    move |held| {
+        if is_settled.get() && is_open(local, &held.posting.hash()) {
+            return Ok(false);
+        }
+        // Only a posting that has passed is answered without an update.
+        is_due(local, key, held).inspect(|is_due| is_settled.set(is_settled.get() || !is_due))
+    }
+}
+
 /// Returns whether a confirmed posting has waited without a veto, or needed no wait. Once a stored
 /// posting is due, it stays so. `key` is the only key that it concerns.
-pub(crate) fn is_due(local: &Local, key: Option<&KeyName>, held: &Held) -> Result<bool, Fault> {
+fn is_due(local: &Local, key: Option<&KeyName>, held: &Held) -> Result<bool, Fault> {
     let hash = held.posting.hash();
     let known = sync::read(&local.counts).as_ref().and_then(|c| c.marks.get(&hash).copied());
     if known == Some(Mark::Passed) {

@@ -33,6 +33,19 @@ fn veto(cluster: &Cluster, skew: i64, what: &str) {
     cluster.shift_clock("operator-3", 0);
 }
 
+/// One node's word does not convince its peers, so a coordinator must bring them the veto itself.
+fn veto_spreads_from_one_node(cluster: &mut Cluster, user: &str, skew: i64) {
+    let waiting = grant(cluster, user);
+    (2..=3).for_each(|node| cluster.kill(node));
+    cluster.shift_clock("operator-3", skew);
+    let partial = carol(cluster, &["order", "veto", &waiting]);
+    assert_eq!(partial.status.code(), Some(4), "{}", stderr(&partial));
+    cluster.shift_clock("operator-3", 0);
+    (2..=3).for_each(|node| cluster.start_node(node));
+    cluster.wait_until_serving();
+    until_stage(cluster, &waiting, "vetoed");
+}
+
 #[test]
 #[ignore = "ci"]
 fn veto_fits_after_made_up_ones_and_a_postdated_end() {
@@ -47,15 +60,11 @@ fn veto_fits_after_made_up_ones_and_a_postdated_end() {
     let made_up = carol(&cluster, &["order", "veto", &"f1".repeat(32)]);
     assert!(stderr(&made_up).contains("at most 240 vetoes"), "{}", stderr(&made_up));
 
-    // A node that has missed the veto gets it when Carol repeats it.
     let first = grant(&cluster, "ada");
-    cluster.kill(3);
-    assert_eq!(carol(&cluster, &["order", "veto", &first[..8]]).status.code(), Some(4));
-    cluster.start_node(3);
-    cluster.wait_until_serving();
     let report = json(&carol(&cluster, &["order", "veto", &first, "--reason", "nobody asked"]));
     assert_eq!(report["holders"], serde_json::json!([1, 2, 3]));
     until_stage(&cluster, &first, "vetoed");
+    veto_spreads_from_one_node(&mut cluster, "dan", 0);
 
     let second = grant(&cluster, "bob");
     veto(&cluster, 0, "--all");
@@ -72,7 +81,8 @@ fn veto_fits_after_made_up_ones_and_a_postdated_end() {
 #[test]
 #[ignore = "ci"]
 fn wrong_clock_blocks_no_veto() {
-    let cluster = locked();
+    let mut cluster = locked();
+    veto_spreads_from_one_node(&mut cluster, "dan", 60 * MINUTE);
     for (user, skew) in [("ada", 60 * MINUTE), ("bob", -5 * DAY), ("eve", -40 * DAY)] {
         let by_id = grant(&cluster, user);
         veto(&cluster, skew, &by_id[..8]);

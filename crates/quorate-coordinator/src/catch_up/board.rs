@@ -6,9 +6,9 @@ use super::CatchUp;
 use crate::{nodes::Nodes, timing};
 use futures_util::future::join_all;
 use quorate_board::{
-    Section, VerifiedPosting,
+    Notice, Section, VerifiedPosting,
     call::{Call, Query, Reply},
-    cooling::{Stage, can_give, replaced_vetoes},
+    cooling::{Stage, Veto, can_give, replaced_vetoes},
     lasting::SECTIONS,
     vetoed::Vetoed,
 };
@@ -79,7 +79,11 @@ fn worth_spreading(section: Section, reading: &Reading) -> Vec<&VerifiedPosting>
     if section == Section::Cooling {
         // A node that has never seen an ended veto would stop the orders that came after its end.
         let replaced = replaced_vetoes(&reading.sheet());
-        postings.retain(|posting| !replaced.contains(&posting.hash()));
+        postings.retain(|posting| {
+            let vetoes_everything =
+                matches!(posting.notice(), Notice::Veto(Veto { order: None, .. }));
+            !(vetoes_everything && replaced.contains(&posting.hash()))
+        });
     }
     // A posting can refer to an earlier one.
     postings.sort_by_key(|posting| (posting.is_move(), posting.posting().issued_at));

@@ -57,8 +57,7 @@ pub(crate) fn successors(
 /// Returns whether the mandate in force for a prefix has the holder of an earlier one; false in doubt.
 pub(crate) fn has_same_holder(local: &Local, earlier: &Mandate) -> bool {
     let Ok(sheet) = local.sheet(Section::Mandates) else { return false };
-    let (index, is_due) =
-        (Mandates::new(&sheet), |held: &Held| crate::cooling::is_due(local, None, held));
+    let (index, is_due) = (Mandates::new(&sheet), crate::cooling::due_check(local, None));
     let found = mandate::in_force(index.of_prefix(&earlier.prefix), local.now().wall, is_due);
     matches!(found, Ok(Some((_, mandate))) if mandate.holder.matches(&earlier.holder))
 }
@@ -69,7 +68,7 @@ fn index(access: &Access) -> Result<Option<Arc<Mandates>>, Fault> {
 
 fn in_force(access: &Access, list: &[Held]) -> Result<Option<InForce>, Fault> {
     let local = &*access.local;
-    let is_due = |held: &Held| crate::cooling::is_due(local, None, held);
+    let is_due = crate::cooling::due_check(local, None);
     let found = mandate::in_force(list, local.now().wall, is_due)?;
     Ok(found.map(|(held, mandate)| (held.posting.hash(), mandate.clone())))
 }

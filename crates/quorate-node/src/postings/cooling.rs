@@ -1,6 +1,6 @@
 //! Admits rules, vetoes and announcements, and reports how far each wait has come.
 
-use super::{caps::room, unfinished};
+use super::{caps::room, ended, unfinished};
 use crate::{
     access::mandates,
     authority::{answers::holds, widening},
@@ -13,7 +13,7 @@ use quorate_board::{
     Held, Notice, Posting, Section, Sheet,
     call::{Listing, Query},
     cooling::{
-        Announcement, Stage, Stages, Waits, replaced_rules, replaced_vetoes, subject, vetoes,
+        Announcement, Stage, Stages, Veto, Waits, replaced_rules, replaced_vetoes, subject, vetoes,
     },
     hybrid, owner, readers, refresh, rollback,
     sheet::{MAX_MOVES, MAX_ORDERS_PER_SIGNER},
@@ -21,10 +21,10 @@ use quorate_board::{
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Format, Hash, Millis, Order, Roster, authority::Holds};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most vetoes of single orders that one operator has on the board. This leaves that operator room
-/// to propose rules. A further veto [still stops an order that waits](super::refused_veto).
+/// to propose rules. A veto of what waits takes the place of another one.
 const MAX_VETOES: usize = 240;
 
 /// The announcements that stay on the board although they are finished, so that logs can be read.
@@ -41,8 +41,11 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
         Notice::Veto(veto) if !posting.operators().contains(&veto.by) => {
             Err(Fault::denied("the operator that the veto names has not signed it"))
         }
-        Notice::Veto(veto) if known.is_none() && veto.order.is_some() => {
-            let own = vetoes(sheet).filter(|(h, v)| v.by == veto.by && !h.is_over(now));
+        Notice::Veto(Veto { by, order: Some(subject), .. }) if known.is_none() => {
+            if may_displace(core, held, subject)? {
+                return Ok(());
+            }
+            let own = vetoes(sheet).filter(|(h, v)| v.by == *by && !h.is_over(now));
             room(own.count(), MAX_VETOES, "vetoes of one operator; veto with --all")
         }
         Notice::Announcement(announced) if known.is_none() => {
@@ -71,6 +74,37 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
         }
         _ => Ok(()),
     }
+}
+
+/// Returns whether a veto gets a place even if its author has none left. Coordinators spread only what
+/// is on the board, and the nodes that have missed this veto would apply the order.
+fn may_displace(core: &Core, veto: &Held, subject: &Hash) -> Result<bool, Fault> {
+    // Otherwise a coordinator would bring back each displaced veto, which would displace the next.
+    let has_had_its_turn =
+        ended::entry(&*core.local.store, Section::Cooling, &veto.posting.hash()).is_some();
+    Ok(!has_had_its_turn && cooling::holds_back(&core.local, subject)?)
+}
+
+/// Returns each operator's vetoes of single orders beyond [`MAX_VETOES`]: first those about nothing that
+/// this node knows, and then the oldest.
+fn displaced_vetoes(core: &Core, sheet: &Sheet, replaced: &BTreeSet<Hash>) -> Vec<Hash> {
+    let (now, mut by_operator) = (core.local.now().wall, BTreeMap::<_, Vec<_>>::new());
+    for (held, veto) in vetoes(sheet) {
+        if let Some(subject) = veto.order
+            && !held.is_over(now)
+            && !replaced.contains(&held.posting.hash())
+        {
+            by_operator.entry(veto.by).or_default().push((held, subject));
+        }
+    }
+    let mut displaced = Vec::new();
+    for mut own in by_operator.into_values().filter(|own| own.len() > MAX_VETOES) {
+        let is_known = |subject| cooling::holds_back(&core.local, &subject).unwrap_or(true);
+        own.sort_by_cached_key(|(held, subject)| (is_known(*subject), held.arrived));
+        own.truncate(own.len() - MAX_VETOES);
+        displaced.extend(own.iter().map(|(held, _)| held.posting.hash()));
+    }
+    displaced
 }
 
 /// Returns whether a posting is the first announcement of a move, and the section has room for a drain.
@@ -198,8 +232,10 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
     replaced.extend(rollback::replaced_rules(sheet, has_passed));
     replaced.extend(readers::replaced_rules(sheet));
     replaced.extend(refresh::replaced_rules(sheet, |_| true));
-    replaced_vetoes(sheet)
+    let ended_vetoes = replaced_vetoes(sheet);
+    displaced_vetoes(core, sheet, &ended_vetoes)
         .into_iter()
+        .chain(ended_vetoes)
         .chain(replaced)
         .chain(hybrid::replaced_rules(sheet, has_passed))
         .collect()

@@ -7,9 +7,9 @@
 //! The invariant: a veto of today's operator stops what it covers when it arrives, whatever the board
 //! holds. It needs a place on the board only to cover what is announced later.
 //!
-//! For example, an attacker has vetoed 240 made-up orders in Carol's name, and announces a grant.
-//! Carol's veto of the grant finds no room. The node logs it, keeps it among the ended postings, and
-//! remembers the grant as vetoed.
+//! For example, an attacker announces a grant, and posts the end of a veto of it in Carol's name, dated
+//! four minutes ahead. That end outranks Carol's veto. The node logs the veto, keeps it among the ended
+//! postings, and remembers the grant as vetoed.
 
 use super::{ended, take::commit, vetoes};
 use crate::{cooling, core::Core, views::readers::Reader};

@@ -59,7 +59,9 @@ impl Operator {
         let has_fitted = |posted: &Posted| {
             let is_end = veto.until == Millis(0);
             let has_lapsed = posted.holders.values().any(|entry| entry.arrived > veto.until);
-            posted.refused_by.is_empty() && (is_end || !has_lapsed)
+            // A node also acknowledges a veto that has acted without a place on its board. Coordinators
+            // would not bring that one to the missing nodes.
+            posted.missing.is_empty() && (is_end || !has_lapsed)
         };
         match result {
             Ok(posted) if has_fitted(posted) => return None,

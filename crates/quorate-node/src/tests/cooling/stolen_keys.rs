@@ -224,6 +224,23 @@ fn ended_veto_cannot_be_replayed_against_later_orders() {
 }
 
 #[test]
+fn veto_of_what_waits_displaces_a_made_up_one() {
+    // Its target is a grant.
+    let run = Run::new(1);
+    let vetoes = || {
+        let sheet = run.core().local.sheet(Section::Cooling).unwrap();
+        Vec::from_iter(quorate_board::cooling::vetoes(&sheet).map(|(_, veto)| veto.order))
+    };
+    run.fill_board();
+    run.announce();
+    let until = run.world.clock.now().wall.plus(MONTH);
+    let veto = draft(&run.world, carols(Some(run.subject), until), MONTH);
+    post(run.core(), &veto, &[CAROL]).unwrap();
+    assert_eq!(vetoes().len(), 240);
+    assert!(vetoes().contains(&Some(run.subject)));
+}
+
+#[test]
 fn veto_without_a_place_is_kept_among_the_ended() {
     let world = ruled();
     let core = &world.nodes[0].core;
