@@ -62,7 +62,7 @@ pub fn prepare(new: &File, old: &Path) -> io::Result<Method> {
 #[must_use]
 pub fn refusal() -> io::Error {
     let text = "you cannot give a new file its owner, group and ACL, so replacing it would change \
-                who can read it: run this as its owner and in its group, or name another file";
+                who can read it: get write access to it, or name another file";
     io::Error::new(io::ErrorKind::PermissionDenied, text)
 }
 

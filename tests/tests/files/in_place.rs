@@ -189,8 +189,15 @@ pub(super) fn failed_commands_leave_their_input(cluster: &Cluster) {
     let (inputs, messages) = (lines("input"), lines("message"));
     let card = ok(&folder.run("q client keygen --dir new --name new >/dev/null; cat new/*.card"));
     let import = "op key import i --purpose sign --yes --order-out f --from";
+    let wrapped = ok(&folder.run("q datakey --key demo --context a=b --count 2 --wrapped-only"));
+    let one_fails = wrapped.clone() + &ok(&folder.run("q datakey --key demo --wrapped-only"));
+    let relay = "q decrypt --jsonl f | q encrypt --key demo --jsonl --out f";
     for (content, script, says) in [
-        (&inputs[..], "q derive --key d --jsonl f --out f", "is unchanged"),
+        (&one_fails[..], relay, "is unchanged"),
+        (&wrapped, "sed s/wrapped/w/ f | q reencrypt --key demo --jsonl --out f", "is unchanged"),
+        (&wrapped, "false | q reencrypt --key demo --jsonl --out f", "is unchanged"),
+        ("text", "q decrypt f | q encrypt --key demo --out f", "is unchanged"),
+        (&inputs, "q derive --key d --jsonl f --out f", "is unchanged"),
         (&inputs, "cat f | q derive --key d --jsonl --out f", "is unchanged"),
         (&messages, "q sign --key openssl --jsonl f --out f", "is unchanged"),
         (&"long".repeat(20_000), "q derive --key d f --out f", "at most"),
@@ -211,6 +218,7 @@ pub(super) fn failed_commands_leave_their_input(cluster: &Cluster) {
         assert!(!out.status.success() && stderr(&out).contains(says), "{script}: {}", stderr(&out));
         assert!(fs::read_to_string(folder.at("f")).unwrap() == content, "{script}");
     }
+    ok(&folder.run("q encrypt --key demo --out f < /dev/null"));
     let identity = folder.run("q datakey --key demo --out \"$CLIENT/identity.key\"");
     assert!(stderr(&identity).contains("is an input"), "{}", stderr(&identity));
 

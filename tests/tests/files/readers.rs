@@ -29,6 +29,7 @@ pub(super) fn replaced_files_keep_their_readers(cluster: &Cluster) {
     }
     if rustix::process::geteuid().is_root() {
         other_users_keep_the_readers_or_refuse(cluster);
+        full_disk_leaves_a_linked_file_whole(cluster);
     } else {
         eprintln!("skipped: files of other users need root");
     }
@@ -67,6 +68,17 @@ fn other_users_keep_the_readers_or_refuse(cluster: &Cluster) {
         assert_eq!(fs::read_to_string(&path).unwrap(), content, "{case}");
         assert_eq!(folder.names(), ["f", "home", "sealed"], "{case}");
     }
+}
+
+/// The disk has room for the output beside the file, and not for its copy into the file.
+fn full_disk_leaves_a_linked_file_whole(cluster: &Cluster) {
+    let script = r#"head -c 400000 /dev/urandom > plain && mkdir disk && unshare --mount sh -c '
+        mount -t tmpfs -o size=1m tmpfs disk && cp plain disk/f && ln disk/f disk/link &&
+        ! "$QUORATE" --home "$CLIENT" encrypt --armor --key demo disk/f --out disk/f &&
+        cmp plain disk/f && ls disk'"#;
+    let out = Folder::new(cluster).run(script);
+    assert_eq!(ok(&out), "f\nlink\n");
+    assert!(stderr(&out).contains("No space left"), "{}", stderr(&out));
 }
 
 fn create(path: &Path, mode: u32) {

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use std::{
     fs::{File, Metadata},
     io::{self, Read, Seek},
-    os::fd::AsFd,
+    os::{fd::AsFd, unix::fs::FileTypeExt},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -24,6 +24,8 @@ pub(crate) struct Input {
     origin: Origin,
     /// For a pipe: the rest of the output's old file, as long as the pipe has repeated that file.
     twin: Option<File>,
+    /// Whether it is a pipe that has delivered nothing so far, while the output replaces a file.
+    is_silent: bool,
     /// Whether the output could not restore this input, and so must never replace it.
     is_protected: bool,
 }
@@ -62,6 +64,7 @@ impl Input {
         let stdin = || io::stdin().as_fd().try_clone_to_owned().map(File::from);
         let mut from = named(path).map_or_else(stdin, File::open).map_err(failed)?;
         let read = from.metadata().map_err(failed)?;
+        let is_device = read.file_type().is_char_device();
         let (origin, twin) = match out.zip(replaced_file(out)) {
             Some((out, old)) if is_same_file(&read, &old) => {
                 // An earlier command on the same stdin has taken the beginning.
@@ -76,12 +79,20 @@ impl Input {
             }
             _ => (Origin::Elsewhere, None),
         };
-        Ok(Self { from, out: out.map(Path::to_owned), origin, twin, is_protected: false })
+        let is_silent = matches!(origin, Origin::Piped { .. }) && !is_device;
+        Ok(Self {
+            from,
+            out: out.map(Path::to_owned),
+            origin,
+            twin,
+            is_silent,
+            is_protected: false,
+        })
     }
 
     /// Makes reading fail at the end if the output would replace this input.
     pub(crate) fn protected(self) -> Self {
-        Self { is_protected: true, ..self }
+        Self { is_protected: true, is_silent: false, ..self }
     }
 
     pub(crate) fn origin(&self) -> Origin {
@@ -116,6 +127,16 @@ impl Read for Input {
         }
         let length = self.from.read(out)?;
         self.compare(&out[..length]);
+        self.is_silent &= length == 0;
+        // In `decrypt F | encrypt --out F`, this is all that shows of the first command's failure.
+        if let Some(out) = self.out.as_ref().filter(|_| self.is_silent) {
+            let text = format!(
+                "it is empty, as after a failed command, so {} is unchanged; for an empty input, \
+                 read /dev/null",
+                out.display()
+            );
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
+        }
         match self.origin.replaced() {
             Some(out) if self.is_protected && length == 0 => {
                 Err(io::Error::new(io::ErrorKind::InvalidInput, input_in_danger(out).message))

@@ -105,7 +105,7 @@ pub(crate) async fn run<const N: usize, T: Into<Converted>>(
 ) -> Result<(), Failure> {
     let (origin, fields) = (input.origin(), fields.map(Into::into));
     let (failed, total) = each(input, &mut output, fields, work).await?;
-    failed.losses.protect(&origin, fields)?;
+    failed.losses.protect(&origin, fields, total)?;
     // Keep any other output file even if some lines failed, as on stdout.
     output.keep()?;
     failed.end(total)
@@ -293,6 +293,8 @@ struct Line {
     id: Option<String>,
     /// The JSON value of a field that is accepted and not converted.
     ignored: Option<Zeroizing<String>>,
+    /// Whether it reports the failure of an earlier command.
+    is_error: bool,
     /// A hash by which to find the line in a file, however a filter has formatted it.
     fingerprint: u64,
 }
@@ -320,6 +322,7 @@ fn decode<const N: usize>(
         object::members(text).map_err(Failure::usage)?.ok_or_else(|| expected(fields))?;
     // Taken first, so that an error line carries the id too.
     line.id = object.remove("id").map(str::to_owned);
+    line.is_error = object.keys().any(|name| name == "error");
     let (mut items, mut ignored) = (std::array::from_fn(|_| Item::default()), None);
     for (item, field) in items.iter_mut().zip(fields) {
         let text = field.take(&mut object, &mut ignored).ok_or_else(|| expected(fields))?;

@@ -10,7 +10,7 @@ use crate::{
     context::Context,
     error::Failure,
     io::{
-        destination::protect_input,
+        destination::{input_in_danger, protect_input, replaced_file},
         output::{Render, count, joined},
         prompt::confirmed,
     },
@@ -71,7 +71,14 @@ pub(crate) struct KeyImport {
 /// # Errors
 /// Fails if the file has no key, the parameters are invalid, or the ceremony fails.
 pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Imported>, Failure> {
-    protect_input(Some(&args.from), args.create.order.order_out.as_deref())?;
+    let out = args.create.order.order_out.as_deref();
+    protect_input(Some(&args.from), out)?;
+    // The key may come from there through a pipe.
+    if let Some(out) =
+        out.filter(|out| replaced_file(Some(out)).is_some() && KeyFile::read(out).is_ok())
+    {
+        return Err(input_in_danger(out).into());
+    }
     let bad = |e: KeyFileFault| Failure::usage(format!("{}: {e}", args.from.display()));
     let file = KeyFile::read(&args.from).map_err(bad)?;
     if file.scheme().is_some_and(Scheme::is_rsa) && args.minisign_key_id.is_some() {

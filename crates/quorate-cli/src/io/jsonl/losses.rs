@@ -11,11 +11,14 @@ pub(super) struct Losses {
     count: u64,
     first: Option<Failure>,
     fingerprints: HashSet<u64>,
+    /// Whether one of them is the error line of an earlier command.
+    has_error_line: bool,
 }
 
 impl Losses {
     pub(super) fn add(&mut self, line: &Line, reason: &Failure) {
         self.count += 1;
+        self.has_error_line |= line.is_error;
         self.first.get_or_insert_with(|| reason.clone());
         if self.fingerprints.len() < MAX_FINGERPRINTS {
             self.fingerprints.insert(line.fingerprint);
@@ -42,22 +45,26 @@ impl Losses {
         self.add(line, &Failure::usage(text));
     }
 
-    /// Fails if the output would replace a file that has one of the lines.
+    /// Fails if the output would replace a file that has one of the lines, of which there are `total`.
     pub(super) fn protect<const N: usize>(
         &self,
         origin: &Origin,
         fields: [Field; N],
+        total: u64,
     ) -> Result<(), Failure> {
         let Some(first) = &self.first else { return Ok(()) };
+        // An earlier command of a pipeline may have changed the file's lines beyond recognition.
+        let is_pipeline_broken = self.has_error_line || self.count == total;
         let out = match origin {
             Origin::Replaced { out, .. } => out,
+            Origin::Piped { out, .. } if is_pipeline_broken => out,
             // A file that cannot be searched may have them.
             Origin::Piped { out, .. } if self.occur_in(out, fields).unwrap_or(true) => out,
             Origin::Piped { .. } | Origin::Elsewhere => return Ok(()),
         };
         let lost = super::count(self.count, "line", "lines");
         Err(first.summarized(format!(
-            "{} is unchanged, because the output would lose {lost} of it; name another --out to \
+            "{} is unchanged, because the output would lack {lost}; name another --out to \
              get a result for each line. The first is {}",
             out.display(),
             first.message

@@ -3,7 +3,7 @@
 use quorate_host::durable;
 use std::{
     fs::{self, File, Metadata, OpenOptions},
-    io,
+    io::{self, Read, Seek, SeekFrom},
     path::{Path, PathBuf},
 };
 
@@ -105,8 +105,8 @@ pub fn copy_into(new: &Path, old: &Path) -> io::Result<()> {
     let (mut from, mut into) =
         prepare_overwrite(new, old).inspect_err(|_| drop(fs::remove_file(new)))?;
     // From here to the sync, a crash leaves `old` incomplete. `new` is removed only afterwards.
-    let copied = into.set_len(0).and_then(|()| io::copy(&mut from, &mut into));
-    copied.and_then(|_| into.sync_all()).map_err(|error| {
+    let copied = io::copy(&mut from, &mut into).and_then(|length| into.set_len(length));
+    copied.and_then(|()| into.sync_all()).map_err(|error| {
         let text = format!(
             "{error}; it is now incomplete: copy the complete output from {}",
             new.display()
@@ -118,9 +118,15 @@ pub fn copy_into(new: &Path, old: &Path) -> io::Result<()> {
 
 fn prepare_overwrite(new: &Path, old: &Path) -> io::Result<(File, File)> {
     let from = File::open(new)?;
-    let into = OpenOptions::new().write(true).open(old)?;
+    let mut into = OpenOptions::new().write(true).open(old)?;
     // During the copy only the new file is complete, so it must survive a crash.
     durable::sync_name(new)?;
+    // The file grows first, so that a full disk shows while the old content is whole.
+    let length = into.seek(SeekFrom::End(0))?;
+    let growth = from.metadata()?.len().saturating_sub(length);
+    io::copy(&mut io::repeat(0).take(growth), &mut into)
+        .inspect_err(|_| drop(into.set_len(length)))?;
+    into.rewind()?;
     Ok((from, into))
 }
 
