@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import io
+import subprocess
+import sys
+import time
 import warnings
 from collections.abc import Callable
 from pathlib import Path
@@ -118,6 +121,32 @@ def test_encryption_follows_the_state_and_remembers_it_offline(
         assert caplog.text.count(f"{key} is disabled") == 1 and f"quorate key enable {key}" in caplog.text
         cluster.operator("key", "enable", key)
         assert client.decrypt(sealed) == b"a record"
+
+
+def test_client_without_a_grant_warns_once(
+    cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    key = f"withdrawn-{engine}"
+    cluster.operator("key", "create", key, "--client=client")
+    with Client.open(home) as client:
+        client.encrypt(key, b"a record")
+        cluster.operator("key", "ungrant", key, "--client=client")
+        # A coordinator may answer from its cache for a moment.
+        end = time.monotonic() + 60
+        while "awaits deletion" not in caplog.text and time.monotonic() < end:
+            client.encrypt(key, b"a record")
+            time.sleep(0.2)
+        client.encrypt(key, b"a record")
+    assert caplog.text.count("awaits deletion") == 1
+
+
+def test_command_does_not_append_to_its_input(home: Path, tmp_path: Path) -> None:
+    file = tmp_path / "record"
+    file.write_bytes(b"a record")
+    command = [sys.executable, "-m", "quorate", "--home", str(home), "encrypt", "--key", "demo"]
+    with file.open("rb") as source, file.open("ab") as sink:
+        done = subprocess.run(command, stdin=source, stdout=sink, stderr=subprocess.PIPE, check=False)
+    assert (done.returncode, file.read_bytes()) == (2, b"a record"), done.stderr
 
 
 def test_none_is_taken_for_empty_with_a_warning(client: Client) -> None:

@@ -71,7 +71,7 @@ fn nothing_is_encrypted_under_a_deleted_key() {
     refuses(&key("k"), "destroyed", "use another key");
     let text = refused(&cluster.client(&["encrypt", "--key", "k"], PLAINTEXT), 3);
     assert!(text.contains("nothing brings it back") && !text.contains("cancel"), "{text}");
-    let text = refused(&cluster.operator(&["key", "enable", "k"]), 1);
+    let text = refused(&cluster.operator(&["key", "enable", "k"]), 2);
     assert!(text.contains("quorate key show k") && !text.contains("cancel"), "{text}");
 
     cluster.stop_coordinator_hard();

@@ -6,6 +6,7 @@ import argparse
 import codecs
 import hashlib
 import os
+import stat
 import sys
 from typing import BinaryIO, cast
 
@@ -88,8 +89,18 @@ def _visible(text: str) -> str:
     return "".join(c if c.isprintable() or c in "\n\t" else ascii(c)[1:-1] for c in text)
 
 
+def _is_same_file(source: BinaryIO, sink: BinaryIO) -> bool:
+    try:
+        read, written = os.fstat(source.fileno()), os.fstat(sink.fileno())
+    except (OSError, AttributeError):  # a program has replaced the standard streams
+        return False
+    return stat.S_ISREG(read.st_mode) and os.path.samestat(read, written)
+
+
 def _run(options: argparse.Namespace, client: Client) -> None:
     stdin, stdout = sys.stdin.buffer, sys.stdout.buffer
+    if options.command in ("encrypt", "decrypt", "reencrypt") and _is_same_file(stdin, stdout):
+        raise InvalidError("one file is the input and the output; after `>` the shell has emptied it already")
     if stdout.isatty():
         stdout = cast(BinaryIO, _Terminal(stdout))
     context = _context(getattr(options, "context", []))

@@ -175,6 +175,7 @@ class Client:
         self._lookout = Lookout(home.detour)
         self._links: list[Link] = list(links) if links is not None else self._coordinators()
         self._keys: dict[tuple[str, int], Key] = {}
+        self._unwatched: set[str] = set()
         board = Board(home.identity, lambda: self._cluster, self._statements)
         self._states = States(home, lambda: self._cluster, self._refresh_roster_from, self._was_saved, board)
         self._office = Office(
@@ -432,8 +433,11 @@ class Client:
                     link, name, self._timeout, begun if link is asked else None
                 )
             )
-        except PartyError:
-            pass  # encryption works in an outage, and without a grant
+        except PartyError as error:
+            # Encryption works in an outage. But operators often withdraw the grants before a deletion.
+            if error.denied and name not in self._unwatched:
+                self._unwatched.add(name)
+                _fallback.log.warning("could not check whether %s awaits deletion: %s", name, error)
         except QuorateError as error:
             _fallback.log.warning("could not check whether %s awaits deletion: %s", name, error)
         return None

@@ -85,8 +85,8 @@ impl fmt::Display for Deletion {
         match stage {
             Stage::Pending => write!(
                 f,
-                "{of}{name} is destroyed {at}: what you encrypt now is lost then; an operator can \
-                 still take that back: quorate key cancel-deletion {name}{option}"
+                "{of}{name} will be destroyed at {at}: what you encrypt now is lost then; an operator \
+                 can still take that back: quorate key cancel-deletion {name}{option}"
             ),
             Stage::Due => write!(
                 f,

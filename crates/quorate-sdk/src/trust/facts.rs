@@ -12,6 +12,7 @@ use crate::{
     trust::access::KeyAccess,
 };
 use futures_util::future::{Either, join, select, try_join};
+use quorate_host::sync;
 use quorate_rpc::{BoxFuture, Deadline, Fault, FaultKind};
 use quorate_types::{KeyName, KeyVersion, SetKeyState};
 
@@ -177,8 +178,17 @@ impl Inner {
     /// Does [`Self::with_shown_state`] for a caller that cannot return the failure.
     fn with_answer(&self, key: Key, orders: Result<Verified, Error>) -> Key {
         let (key, state) = self.with_shown_state(key, orders.map(|(states, _)| states));
-        // An outage or a missing grant is expected: encryption works in spite of both.
-        if let Some(error) = state.err().filter(|error| !matches!(error, Error::Party { .. })) {
+        let deserves_warning = |error: &Error| match error {
+            // Operators often withdraw the grants before they delete a key. A sender that never had one
+            // needs to hear this only once.
+            _ if error.is_denied() => {
+                sync::lock(&self.trusted.unwatched).insert(key.name().clone())
+            }
+            // Encryption is meant to work in an outage.
+            Error::Party { .. } => false,
+            _ => true,
+        };
+        if let Some(error) = state.err().filter(deserves_warning) {
             tracing::warn!(target: "quorate_client::trust::facts", key = %key.name(), %error, "could not check whether a key awaits deletion");
         }
         key

@@ -4,7 +4,7 @@ use crate::key::Key;
 use quorate_host::sync;
 use quorate_types::{Cluster, KeyName, KeyVersion, authority::Seal, mandate::Warrant};
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Arc, Mutex, MutexGuard, RwLock, atomic::AtomicBool},
 };
 
@@ -19,6 +19,8 @@ pub(crate) struct Trusted {
     /// The time at which that question last met an outage. The lock is held while it is asked.
     pub(super) roster_missed_at: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     pub(super) keys: Mutex<HashMap<(KeyName, KeyVersion), Key>>,
+    /// The keys whose state the client was denied, and has warned of.
+    pub(super) unwatched: Mutex<HashSet<KeyName>>,
     /// Like [`Trusted::lock`], for rosters. It may be taken under that one.
     pub(super) roster_turn: Mutex<()>,
     turn: Mutex<()>,
@@ -32,6 +34,7 @@ impl Trusted {
             roster_asked: AtomicBool::new(false),
             roster_missed_at: tokio::sync::Mutex::default(),
             keys: Mutex::default(),
+            unwatched: Mutex::default(),
             mandates: Mutex::default(),
             roster_turn: Mutex::default(),
             turn: Mutex::default(),
