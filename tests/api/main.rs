@@ -104,11 +104,13 @@ fn folders_import_only_what_their_tables_allow() {
 fn log_filters_follow_modules_to_paths_that_exist() {
     const TABLE: &str = "crates/quorate-host/src/moved_modules.txt";
     let (source, table) = (libraries(), read(&root().join(TABLE)));
+    // The SDK's events state the paths that they had in `quorate_client`.
     let stated: Lines = sdk_events().into_iter().filter_map(|(_, target)| target).collect();
     let exists = |row: &str| {
         let new = row.split_once(' ')?.1;
         let (library, module) = new.split_once("::")?;
-        let is_module = folders::modules(&source, *source.crates.get(library)?).contains(module);
+        let library = library.replace("quorate_client", "quorate_sdk");
+        let is_module = folders::modules(&source, *source.crates.get(&library)?).contains(module);
         Some(is_module || stated.iter().any(|target| target.starts_with(new)))
     };
     let rows = table.lines().filter(|row| !row.is_empty() && !row.starts_with('#'));
@@ -137,7 +139,9 @@ fn sdk_events() -> Vec<(PathBuf, Option<String>)> {
             paths.extend(entries(&path));
             continue;
         }
-        let code: String = read(&path).split_whitespace().collect();
+        let text = read(&path);
+        let lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let code: String = lines.flat_map(str::split_whitespace).collect();
         for level in ["trace", "debug", "info", "warn", "error"] {
             for call in code.split(&format!("{level}!(")).skip(1) {
                 let target = call.strip_prefix("target:\"").and_then(|rest| rest.split('"').next());

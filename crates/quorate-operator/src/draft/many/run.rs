@@ -4,7 +4,7 @@ use super::{DraftedMove, KeyMoves, ManyMoves, MovedVersion};
 use crate::{
     draft::{Admin, AdminError, Change, Notice, RefreshSchedule, batch::Pacer, chain::Chain},
     operator::Operator,
-    submit::{CarriedOut, Moved},
+    submit::delivery::{CarriedOut, Moved},
 };
 use quorate_sdk::{Error, ErrorKind, Heads, Key, Progress};
 use quorate_types::{Action, KeyName, KeyVersion, Order, SignedOrder, Terms};

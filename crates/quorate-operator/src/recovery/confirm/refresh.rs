@@ -7,7 +7,7 @@ use crate::{
     draft::{Admin, AdminError},
     operator::Operator,
     recovery::{Folder, RecoveryError, run::Holdings},
-    submit::CarriedOut,
+    submit::delivery::CarriedOut,
 };
 use futures_util::future::join_all;
 use quorate_crypto::hash::Label;
