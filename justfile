@@ -46,7 +46,7 @@ soak-life *ARGS="start":
 
 # Check that the simulators find every planted bug; CRATE is all, ceremony or node.
 planted CRATE="all":
-    tests/planted/hunt.sh {{CRATE}}
+    tests/mutation/planted/hunt.sh {{CRATE}}
 
 # Make Debian packages in target/debian.
 deb:
@@ -59,8 +59,8 @@ release *ARGS:
 
 # Install the last commit from git and from packaged crates, and run `quorate dev` with each.
 try-install *ARGS:
-    tests/install/cargo.sh git {{ARGS}}
-    tests/install/cargo.sh crate {{ARGS}}
+    tests/deploy/install/cargo.sh git {{ARGS}}
+    tests/deploy/install/cargo.sh crate {{ARGS}}
 
 # Check the formatting and refuse every warning, as CI does.
 lint:
@@ -74,7 +74,7 @@ docs:
 # Build the manual in target/book, and check its links.
 book:
     cargo build --locked
-    tests/book/run
+    tools/book/run
 
 # Check advisories, licences, bans and sources (needs `cargo install cargo-deny --locked`).
 deny:

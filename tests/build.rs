@@ -1,4 +1,4 @@
-//! Gives this package's tests more threads than cores. `src/admission.rs` decides how many run.
+//! Gives this package's tests more threads than cores. `harness/admission.rs` decides how many run.
 
 fn main() {
     // Cargo passes the variable on to the test programs of this package, and to no others.

@@ -26,7 +26,8 @@ if [ $# -gt 0 ]; then
     exit
 fi
 
-sources=(--no-cache --config pyproject.toml . ../gateway ../grpcio ../../tests/{book,api,compat,distance,life,mutants,tiers})
+sources=(--no-cache --config pyproject.toml . ../gateway ../grpcio ../../tests/{api,compat,life,mutation})
+sources+=(../../tools ../../benches/distance)
 ruff check "${sources[@]}"
 ruff format --check "${sources[@]}"
 # The gateways' scripts import PyKMIP and generated stubs, which have no types here. Their folder `grpc` is no package.

@@ -1,83 +1,129 @@
 //! Whole clusters of real processes, and what holds for the whole repository. One file has one subject:
-//! `cargo test --workspace lifecycle:: -- --include-ignored` runs those of `lifecycle.rs`.
+//! `cargo test --workspace keys::lifecycle:: -- --include-ignored` runs those of `keys/lifecycle.rs`.
+//!
+//! `failures/deadline.rs` is not listed here, since it is a program of its own.
 
-mod absence;
-mod access;
-mod administration;
-mod apply;
-mod approvals;
-mod arrows;
-mod assurance;
-mod attestations;
-mod audit;
-mod authority;
-mod backup;
-mod budgets;
-mod callers;
-mod cluster;
-mod compat;
-mod compose;
-mod console;
-mod cooling;
-mod demo;
-mod deployment;
-mod derive;
-mod drills;
-mod ecdsa;
-mod faults;
-mod files;
-mod forks;
-mod founding;
-mod freezes;
-mod hardware;
-mod history;
-mod holders;
-mod hybrid_keys;
-mod hybrid_use;
-mod identities;
-mod image;
-mod inbox;
-mod install;
-mod kills;
-mod lifecycle;
-mod load;
-mod loss;
-mod mandates;
-mod missed;
-mod nonces;
-mod operators;
-mod ordering;
-mod orders;
-mod overview;
-mod owner;
-mod parties;
-mod partitions;
-mod planning;
-mod platforms;
-mod randomness;
-mod recovery;
-mod reference;
-mod release;
-mod renewal;
-mod restore_drill;
-mod rollback;
-mod roster;
-mod roster_administration;
-mod rotation;
-mod rounds;
-mod rsa_commands;
-mod rsa_decryption;
-mod rsa_formats;
-mod rsa_keys;
-mod rsa_signing;
-mod running;
-mod scale;
-mod schedules;
-mod sign;
-mod strangers;
-mod transfer;
-mod unborn;
-mod upgrade;
-mod versions;
-mod witnesses;
-mod wrap;
+/// The audit log, its witnesses, and the evidence that a cluster gives.
+mod auditing {
+    mod attestations;
+    pub(crate) mod audit;
+    pub(crate) mod console;
+    mod witnesses;
+}
+
+/// Backups, drills, lost disks and recoveries.
+mod disasters {
+    mod backup;
+    mod drills;
+    mod loss;
+    pub(crate) mod recovery;
+    mod restore_drill;
+    mod rollback;
+}
+
+/// Processes, machines and networks that fail while a cluster runs.
+mod failures {
+    mod absence;
+    mod cluster;
+    mod faults;
+    mod kills;
+    mod missed;
+    mod partitions;
+    mod randomness;
+}
+
+/// How operators draft, sign, delay and veto orders.
+mod governance {
+    mod administration;
+    mod authority;
+    mod cooling;
+    mod forks;
+    mod freezes;
+    mod hardware;
+    mod history;
+    mod inbox;
+    pub(crate) mod operators;
+    mod ordering;
+    mod orders;
+    mod planning;
+}
+
+/// Installing, deploying and upgrading the programs.
+mod installation {
+    mod compat;
+    mod compose;
+    mod demo;
+    pub(crate) mod deployment;
+    mod install;
+    mod platforms;
+    mod running;
+    mod upgrade;
+}
+
+/// The life of a key, and the moves and refreshes of its shares.
+mod keys {
+    mod apply;
+    pub(crate) mod holders;
+    mod hybrid_keys;
+    mod image;
+    mod lifecycle;
+    mod overview;
+    mod rotation;
+    mod rsa_keys;
+    mod schedules;
+    mod transfer;
+    mod unborn;
+    mod versions;
+}
+
+/// Founding a cluster, and changing its roster and its identities.
+mod membership {
+    pub(crate) mod founding;
+    mod identities;
+    mod parties;
+    pub(crate) mod renewal;
+    mod roster;
+    mod roster_administration;
+    mod strangers;
+}
+
+/// Decrypting, signing, deriving and wrapping.
+mod operations {
+    mod derive;
+    pub(crate) mod ecdsa;
+    mod files;
+    mod hybrid_use;
+    mod nonces;
+    mod rsa_commands;
+    mod rsa_decryption;
+    mod rsa_formats;
+    pub(crate) mod rsa_signing;
+    mod sign;
+    mod wrap;
+}
+
+/// Load, large clusters, and the rounds of calls that an operation makes.
+mod performance {
+    mod load;
+    mod rounds;
+    pub(crate) mod scale;
+}
+
+/// Who may call what and use which key, and how often.
+mod permissions {
+    mod access;
+    mod approvals;
+    mod budgets;
+    mod callers;
+    mod mandates;
+    mod owner;
+}
+
+/// The crates' dependencies, the documents and the version, held to the code.
+#[path = "../repository"]
+mod repository {
+    mod arrows;
+    mod assurance;
+    mod reference;
+    mod release;
+}

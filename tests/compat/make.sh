@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packs what a release stores: its own programs lay a cluster out, use every feature that leaves something behind, and
-# stop cleanly. tests/tests/compat.rs opens the result with the programs of today.
+# stop cleanly. tests/cluster/installation/compat.rs opens the result with the programs of today.
 #
 #   tests/compat/make.sh DIR RELEASE     DIR has that release's programs;
 #                                        the result is tests/compat/RELEASE/cluster.tar.xz

@@ -131,7 +131,7 @@ def build_images(machine: Machine, *names: str) -> None:
     if base.exists():
         shell(f"docker load --input '{base}'")
     else:
-        shell(f"tests/docker/base-images.sh runtime; docker save --output '{base}' {BASE_IMAGE}")
+        shell(f"tests/deploy/docker/base-images.sh runtime; docker save --output '{base}' {BASE_IMAGE}")
     tags = " ".join(f"--tag {name}" for name in names)
     shell(f"""
         tar -ch deploy LICENSE-* -C '{BIN}' {" ".join(PROGRAMS)} |

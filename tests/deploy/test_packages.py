@@ -103,7 +103,7 @@ def test_only_a_purge_disables_the_service(system: System) -> None:
 @pytest.mark.large
 def test_image_gets_certificate_authorities() -> None:
     docker, bundle = program("docker"), "/etc/ssl/certs/ca-certificates.crt"
-    base = run("bash", ROOT / "tests/docker/base-images.sh", "runtime", timeout=COMPILE_PATIENCE)
+    base = run("bash", ROOT / "tests/deploy/docker/base-images.sh", "runtime", timeout=COMPILE_PATIENCE)
     # Like Debian's own images, this one trusts nobody.
     recipe = b"FROM " + base.stdout.split()[-1] + b"\nRUN dpkg --purge ca-certificates\n"
     bare = run(docker, "build", "--quiet", "-", stdin=recipe).stdout.decode().strip()

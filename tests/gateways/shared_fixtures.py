@@ -1,5 +1,6 @@
-"""Fixtures of all gateway tests, and how the tests are divided among workers.
+"""Fixtures of the tests here and in ../deploy, and how the tests are divided among workers.
 
+This is a plugin of pytest, since a conftest.py would serve only its own folder.
 A worker runs whole files. Its tests share one cluster, so a test that changes a key creates its own.
 """
 
@@ -27,6 +28,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: ranks.get(item.path.name, len(ranks)))
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Returns one more than the cores, since tests often wait. A single file runs in pytest's own process."""
     paths = {argument.partition("::")[0] for argument in config.args}

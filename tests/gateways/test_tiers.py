@@ -1,4 +1,4 @@
-"""Every test here runs in CI or in `just long`, and CI keeps a test with a real client for each gateway."""
+"""Every test here and in ../deploy runs in CI or in `just long`, and each gateway has a real client in CI."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import pytest
 from harness import ROOT, run
 
 HERE = Path(__file__).parent
+FOLDERS = (HERE, ROOT / "tests/deploy")
 
 # By the name of the gateway's page. No cloud calls a test, so for `xks`, `dke` and `azure-ekm` the real
 # programs are those that sign or encrypt as the cloud would: botocore and OpenSSL.
@@ -48,8 +49,9 @@ def in_ci() -> set[str]:
 
 def test_every_test_is_in_a_tier(in_ci: set[str]) -> None:
     written = {
-        f"{file.relative_to(HERE)}::{name}"
-        for file in HERE.rglob("*.py")
+        f"{file.relative_to(folder)}::{name}"
+        for folder in FOLDERS
+        for file in folder.rglob("*.py")
         for name in re.findall(r"(?m)^ *(?:async )?def (test_\w+)", file.read_text())
     }
     assert written == {test for test in in_ci | collect("-m", "large") if "[" not in test}

@@ -17,7 +17,12 @@ use std::{
 
 /// Prefixes of the tests that fill the processors in bursts, or check how fast a process reacts.
 /// No additional test starts beside them.
-const SENSITIVE: [&str; 4] = ["ecdsa::", "faults::", "load::", "partitions::requests_are_served"];
+const SENSITIVE: [&str; 4] = [
+    "operations::ecdsa::",
+    "failures::faults::",
+    "performance::load::",
+    "failures::partitions::requests_are_served",
+];
 
 /// The time over which idleness is measured. It also spaces the starts of additional tests.
 const WINDOW: Duration = Duration::from_secs(1);

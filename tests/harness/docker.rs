@@ -1,4 +1,4 @@
-//! Base images that are made on this machine, by `tests/docker/base-images.sh`.
+//! Base images that are made on this machine, by `tests/deploy/docker/base-images.sh`.
 
 use crate::repository;
 use std::{
@@ -15,7 +15,7 @@ pub fn base_image(args: &[&str]) -> Option<String> {
     let _building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
 
     Command::new("docker").arg("info").output().ok().filter(|info| info.status.success())?;
-    let script = repository().join("tests/docker/base-images.sh");
+    let script = repository().join("tests/deploy/docker/base-images.sh");
     let output = Command::new("bash").arg(script).args(args).output().ok()?;
     if !output.status.success() {
         eprintln!("{}", String::from_utf8_lossy(&output.stderr));

@@ -18,7 +18,7 @@ const _: fn(&Action) -> &[Kind] = |action| match action {
     Action::RevokeClient { .. } => &[Revoke],
     Action::SetAccess(_) => &[Grant, AddCaller, Ungrant],
     Action::SetGroup(_) => &[Join, Leave],
-    // No two operators decide about one subject at once, so no chain forks. See `tests/tests/forks.rs`.
+    // No two operators decide about one subject at once, so no chain forks. See `tests/cluster/governance/forks.rs`.
     Action::ResolveFork(_) => &[],
 };
 

@@ -108,11 +108,11 @@ fn every_ignored_test_names_a_tier() {
 
 #[test]
 fn checker_finds_wrong_names_and_dead_links() {
-    let here = "tests/tests/assurance.rs";
+    let here = "tests/repository/assurance.rs";
     assert!(find_test(here, "checker_finds_wrong_names_and_dead_links").is_ok());
     assert!(find_test(here, "checker_finds").is_err(), "a name's beginning is not the name");
     assert!(find_test(here, "read").is_err(), "a function that is no test");
-    assert!(find_test("tests/tests/gone.rs", "read").is_err());
+    assert!(find_test("tests/repository/gone.rs", "read").is_err());
     let python = "clients/python/tests/test_vectors.py";
     assert!(find_test(python, "test_client").is_ok());
     assert!(find_test(python, "test_clien").is_err());

@@ -1,7 +1,7 @@
 //! The reference has every setting and metric of the programs, with its default or type, and no others.
 //! With `QUORATE_BLESS=1`, these tests write the tables of nodes and coordinators.
 
-use crate::deployment::page;
+use crate::installation::deployment::page;
 use quorate_tests::{Cluster, binary, repository};
 use std::{
     collections::{BTreeMap, BTreeSet},

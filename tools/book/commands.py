@@ -18,7 +18,7 @@ PROGRAMS = ["quorate", "quorate-node", "quorate-coordinator", "quorate-gateway"]
 HEAD = """\
 # Commands
 
-<!-- Generated: change the help in the source, and run `cargo build && python3 tests/book/commands.py`. -->
+<!-- Generated: change the help in the source, and run `cargo build && python3 tools/book/commands.py`. -->
 
 This page is generated from `--help`, which also has examples. "(order)" marks a command that creates an
 [order](../operate/dual-control.md#propose-and-approve-an-order).
@@ -122,7 +122,7 @@ def main() -> None:
     old = PAGE.read_text(encoding="utf-8")
     if old != page:
         print(*difflib.unified_diff(old.splitlines(), page.splitlines(), lineterm=""), sep="\n")
-        sys.exit("docs/reference/commands.md is stale: run python3 tests/book/commands.py")
+        sys.exit("docs/reference/commands.md is stale: run python3 tools/book/commands.py")
 
 
 if __name__ == "__main__":

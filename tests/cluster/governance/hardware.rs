@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::{
-    holders::{assert_has, ends},
-    recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, desk, wipe_servers},
+    disasters::recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, desk, wipe_servers},
+    keys::holders::{assert_has, ends},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_client::Home;

@@ -3,7 +3,7 @@
 
 mod feed;
 
-use crate::scale::seed::seed;
+use crate::performance::scale::seed::seed;
 use quorate_crypto::IdentityKey;
 use quorate_tests::{Cluster, json, ok, stderr};
 use serde_json::{Value, json};

@@ -2,9 +2,9 @@
 //! with all that its operators and clients made; the programs of today open it.
 
 use crate::{
-    console::Console,
-    holders::{assert_has, copy},
-    recovery::{RESCUE_ALONE, Reader},
+    auditing::console::Console,
+    disasters::recovery::{RESCUE_ALONE, Reader},
+    keys::holders::{assert_has, copy},
 };
 use quorate_crypto::frost;
 use quorate_tests::{Cluster, binary, eventually, reserved_address, stderr};

@@ -3,11 +3,11 @@
 //! the containers.
 //!
 //! The image is built by `deploy/Dockerfile` itself, with base images made on this machine and a
-//! build stage that hands out the programs of this test run (`tests/docker/base-images.sh`).
+//! build stage that hands out the programs of this test run (`tests/deploy/docker/base-images.sh`).
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::deployment::console_steps;
+use crate::installation::deployment::console_steps;
 use quorate_client::{Client, EncryptionContext};
 use quorate_tests::{base_image, binary, ok, repository, reserved_address, stderr};
 use std::{
@@ -170,7 +170,8 @@ fn image_takes_programs_that_exist(programs: &Path, runtime: &str) {
     assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
     let licences = "cd /usr/share/doc/quorate && test -s LICENSE-APACHE && test -s LICENSE-MIT";
     ok(&docker(&["run", "--rm", &image, "sh", "-c", licences]));
-    let first_use = fs::read_to_string(repository().join("tests/install/first-use.sh")).unwrap();
+    let first_use =
+        fs::read_to_string(repository().join("tests/deploy/install/first-use.sh")).unwrap();
     let used = docker(&["run", "--rm", "--network", "none", &image, "sh", "-c", &first_use]);
     assert_eq!(ok(&used), "hello\n");
     docker(&["image", "rm", &image]);

@@ -4,8 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::{
-    founding::{GUIDED_FOUNDING, reader::Reader},
-    holders::assert_has,
+    keys::holders::assert_has,
+    membership::founding::{GUIDED_FOUNDING, reader::Reader},
 };
 use quorate_tests::repository;
 use std::fs;

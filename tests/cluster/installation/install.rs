@@ -42,7 +42,8 @@ fn debian_packages_work_and_purging_keeps_shares() {
     // Compressing unoptimised programs would take longer than the rest of the test.
     ok(&build.env("DPKG_DEB_COMPRESSOR_TYPE", "none").output().unwrap());
 
-    let first_use = fs::read_to_string(repository().join("tests/install/first-use.sh")).unwrap();
+    let first_use =
+        fs::read_to_string(repository().join("tests/deploy/install/first-use.sh")).unwrap();
     let mut docker = Command::new("docker");
     docker.args(["run", "--rm", "--network", "none", "--env", "FIRST_USE", "--volume"]);
     docker.arg(format!("{}:/packages:ro", packages.path().display()));

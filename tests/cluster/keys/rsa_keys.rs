@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::ecdsa::{fails, is_installed, run};
+use crate::operations::ecdsa::{fails, is_installed, run};
 use quorate_tests::{Cluster, ok};
 use std::io::{BufRead, BufReader};
 

@@ -17,8 +17,8 @@ mod team;
 
 use self::reader::Reader;
 use crate::{
-    deployment::{INSTALL, NODES, USE, page, sections},
-    holders::assert_has,
+    installation::deployment::{INSTALL, NODES, USE, page, sections},
+    keys::holders::assert_has,
 };
 
 const FOUND: &str = "2. Bootstrap the cluster";

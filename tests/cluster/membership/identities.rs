@@ -1,6 +1,6 @@
 //! What the reports say about identities, before, during and after a plain `cluster replace`.
 
-use crate::holders::{assert_has, configure, copy, ends, metric};
+use crate::keys::holders::{assert_has, configure, copy, ends, metric};
 use quorate_tests::{Cluster, eventually, json, ok, reserved_address};
 use serde_json::{Value, json};
 use std::{fs, process::Output, time::Duration};

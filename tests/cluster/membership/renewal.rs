@@ -7,7 +7,7 @@ mod options;
 mod seating;
 mod terms;
 
-use crate::recovery::appoint_custodians;
+use crate::disasters::recovery::appoint_custodians;
 use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
 use serde_json::{Value, json};
 use std::{

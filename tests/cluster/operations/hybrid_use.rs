@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::ecdsa::run;
+use crate::operations::ecdsa::run;
 use quorate_client::{
     CiphertextError, Client, Deadline, EncryptionContext, Error, Fault, Home, Key, KeyName,
     KeyVersion, NodesTransport, Report, ToUnwrap, ToWrap,
@@ -158,7 +158,7 @@ async fn a_liar_is_named_and_spoils_no_data() {
 #[ignore = "ci"]
 async fn changed_capsules_fail_alone_and_large_batches_pass() {
     let cluster = with_keys(Cluster::of(5).threshold(3).start());
-    let client = crate::ecdsa::patient_client(&cluster);
+    let client = crate::operations::ecdsa::patient_client(&cluster);
     let (inbox, crm) = (client.key("inbox").await.unwrap(), context("crm"));
     let good = inbox.encrypt(b"letter", &crm).unwrap();
     let slots = CiphertextHead::split(&good).unwrap().1;
@@ -243,7 +243,7 @@ async fn behind_the_curve(
 async fn no_answer_of_a_hybrid_key_is_under_the_curve_alone() {
     let cluster = with_keys(Cluster::of(3).threshold(2).start());
     run(&cluster, "operator key create plain --purpose wrap --client client");
-    let client = crate::ecdsa::patient_client(&cluster);
+    let client = crate::operations::ecdsa::patient_client(&cluster);
     let (vault, plain) = (client.key("vault").await.unwrap(), client.key("plain").await.unwrap());
     let secret = kem::SecretKey::from_seed(&kem::Seed::new([3; 64]));
     let card = |reply_key, signer: &IdentityKey| {

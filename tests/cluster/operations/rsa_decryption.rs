@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::{
-    audit::measure::store,
-    ecdsa::{fails, is_installed, patient_client, run, shell},
-    rsa_signing::refusals,
+    auditing::audit::measure::store,
+    operations::ecdsa::{fails, is_installed, patient_client, run, shell},
+    operations::rsa_signing::refusals,
 };
 use quorate_client::{
     AskApproval, EncryptionContext, EncryptionKey, ErrorKind, Home,

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::ecdsa::{fails, is_installed, patient_client, run};
+use crate::operations::ecdsa::{fails, is_installed, patient_client, run};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use quorate_client::{Client, VerifyingKey, ecdsa::digest};
 use quorate_tests::{Cluster, binary};

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::ecdsa::{fails, is_installed, patient_client, run, shell};
+use crate::operations::ecdsa::{fails, is_installed, patient_client, run, shell};
 use quorate_client::{
     CoordinatorTransport, Deadline, EncryptionContext, Home, Key,
     rsa::{Hash, Item, Message, Padding},

@@ -54,7 +54,7 @@ fn before_and_after_costs_no_round() {
         assert_eq!(approved.status.code(), Some(code), "{approved:?}");
     }
     let (rule, tap) = (propose("cooling-off set 3d"), Tap::before(&cluster, &["operator-3"]));
-    let table = fs::read_to_string("tests/rounds_of_orders.txt").unwrap();
+    let table = fs::read_to_string("cluster/performance/rounds_of_orders.txt").unwrap();
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let (words, rounds) = line.split_once(" =>").unwrap();
         let words = words.replace("RULE", &rule).replace("GRANT", &grant);
@@ -117,7 +117,7 @@ fn transit(cluster: &Cluster, tap: &Tap) {
 }
 
 fn changes(cluster: &Cluster, tap: &Tap, gateway: &Transit) {
-    let table = fs::read_to_string("tests/rounds.txt").unwrap();
+    let table = fs::read_to_string("cluster/performance/rounds.txt").unwrap();
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let (words, rounds) = line.split_once(" =>").unwrap();
         let action = || match words.strip_prefix("POST ") {

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::renewal::{administer, prepare};
+use crate::membership::renewal::{administer, prepare};
 use quorate_client::{Client, EncryptionContext, Error};
 use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use serde_json::Value;

@@ -5,7 +5,9 @@
 mod earlier;
 mod liar;
 
-use crate::recovery::{RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers};
+use crate::disasters::recovery::{
+    RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers,
+};
 use quorate_client::{
     Client, EncryptionContext, ErrorKind, MandateError, Purpose, types::Disabled,
 };

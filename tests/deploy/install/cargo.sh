@@ -6,7 +6,7 @@
 #
 # OPTIONS go to `cargo install`, for example `--debug` for a shorter build.
 set -eu
-source=$(cd "$(dirname "$0")/../.." && pwd)
+source=$(cd "$(dirname "$0")/../../.." && pwd)
 from=${1:?usage: cargo.sh git|crate [OPTIONS]}
 shift
 work=$(mktemp -d)
@@ -34,5 +34,5 @@ crate)
     exit 64
     ;;
 esac
-[ "$(PATH=$work/bin:$PATH "$source/tests/install/first-use.sh")" = hello ]
+[ "$(PATH=$work/bin:$PATH "$source/tests/deploy/install/first-use.sh")" = hello ]
 echo "installed from $from: quorate dev encrypts and decrypts"

@@ -6,7 +6,7 @@
 # It needs a Python package index, and Docker and debootstrap for the Debian packages.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
-files=$(realpath -e "${1:-${CARGO_TARGET_DIR:-$here/../../target}/download}")
+files=$(realpath -e "${1:-${CARGO_TARGET_DIR:-$here/../../../target}/download}")
 work=$(mktemp -d)
 dev=
 trap '[ -z "$dev" ] || { kill "$dev"; wait "$dev" 2>/dev/null || true; }; rm -rf "$work"' EXIT

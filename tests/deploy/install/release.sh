@@ -5,7 +5,7 @@
 #
 # It compiles nothing, and needs a Python package index.
 set -eu
-source=$(cd "$(dirname "$0")/../.." && pwd)
+source=$(cd "$(dirname "$0")/../../.." && pwd)
 quorate=$(realpath -e "${1:-${CARGO_TARGET_DIR:-$source/target}/debug}/quorate")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -16,10 +16,10 @@ from pathlib import Path
 
 import plant
 
-sys.path.append(str(Path(__file__).resolve().parents[1]))
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tools"))
 from tiers.run import read_tiers
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 WORK = ROOT / "target" / "mutants"
 COPY = WORK / "source"
 # The test programs of each crate. `--lib` would build those of all crates, so unit tests become a target.
@@ -76,7 +76,7 @@ def copy_source(mutants: dict[int, plant.Mutant]) -> None:
         switch = "crate::mutant::on" if "quorate-crypto" in name else "quorate_crypto::mutant::on"
         numbered = [(number, mutant) for number, mutant in mutants.items() if mutant.file == name]
         files[name] = plant.planted(files[name], numbered, switch).encode()
-    files["crates/quorate-crypto/src/mutant.rs"] = files["tests/mutants/switch.rs"]
+    files["crates/quorate-crypto/src/mutant.rs"] = files["tests/mutation/mutants/switch.rs"]
     files["crates/quorate-crypto/src/lib.rs"] += b"pub mod mutant;\n"
     for crate in ("crypto", "types", "node"):
         target = f'\n[[test]]\nname = "{crate}_units"\npath = "src/lib.rs"\n'
@@ -179,7 +179,7 @@ def main() -> int:
     saved.write_text(json.dumps(state))
     tests.sort(key=lambda test: state["reach"][test.name][0])
 
-    explained = set((ROOT / "tests/mutants/survivors.txt").read_text().splitlines())
+    explained = set((ROOT / "tests/mutation/mutants/survivors.txt").read_text().splitlines())
     missed = 0
     for number, mutant in mutants.items():
         tried, spent = state["tried"].setdefault(str(number), []), 0.0

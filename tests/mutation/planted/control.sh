@@ -2,7 +2,7 @@
 # Plants bugs in a copy of quorate-control, and checks that its tests find each of them.
 # usage: control.sh [BUG…]   With BUILD set, that command prints Cargo's messages about the real tests.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
 crate=$copy/crates/quorate-control
@@ -10,7 +10,7 @@ crate=$copy/crates/quorate-control
 ${BUILD:-cargo test --workspace --locked --test control --no-run --message-format json} >"$copy/built"
 mkdir "$copy/crates"
 cp -R crates/quorate-control "$crate"
-rustc --edition 2024 -o "$copy/apply" tests/planted/apply.rs
+rustc --edition 2024 -o "$copy/apply" tests/mutation/planted/apply.rs
 "$copy/apply" "$copy/crates"
 
 # The copy links the real build's libraries, so nothing else is compiled again.

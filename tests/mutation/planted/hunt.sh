@@ -2,7 +2,7 @@
 # Plants bugs in a copy of the source and checks that the simulators find each of them.
 # See "Planted bugs" in CONTRIBUTING.md.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 
 case ${1:-all} in
     all) crates='*' targets='--test sim --test node_sim' ;;
@@ -23,7 +23,7 @@ cp -Rp Cargo.lock README.md docs deploy proto tests "$copy"
 cp -Rp crates "$copy/patched"
 sed 's|"crates/|"patched/|g' Cargo.toml >"$copy/Cargo.toml"
 cd "$copy"
-rustc --edition 2024 -o apply tests/planted/apply.rs
+rustc --edition 2024 -o apply tests/mutation/planted/apply.rs
 ./apply patched
 
 # The node's simulator is among its unit tests, but `--lib` would build those of all crates. So

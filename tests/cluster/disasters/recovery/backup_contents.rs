@@ -4,7 +4,7 @@ use super::{
     PLAINTEXT, RESTORE_TOGETHER, Reader, appoint_custodians, assert_opens, file, late::after,
     quorate, restrictions::freezes, runbook::order, wipe_servers,
 };
-use crate::holders::{assert_has, copy, ends};
+use crate::keys::holders::{assert_has, copy, ends};
 use quorate_board::lasting::Lasting;
 use quorate_recovery::{Manifest, Remains};
 use quorate_tests::{Cluster, json, ok, stderr};

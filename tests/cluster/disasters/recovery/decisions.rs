@@ -5,7 +5,7 @@ use super::{
     runbook::{admit_leaver, order},
     wipe_servers,
 };
-use crate::holders::{assert_has, ends};
+use crate::keys::holders::{assert_has, ends};
 use quorate_tests::{Cluster, eventually, ok, stderr};
 use std::fs;
 

@@ -3,7 +3,7 @@
 use super::{
     PLAINTEXT, RESTORE_ALONE, Reader, appoint_custodians, assert_opens, file, quorate, wipe_servers,
 };
-use crate::holders::{assert_has, ends};
+use crate::keys::holders::{assert_has, ends};
 use quorate_tests::{Cluster, eventually, json, ok};
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! A recovery lacks the third of three disks, which turns up afterwards.
 
 use super::{PLAINTEXT, assert_opens, file, quorate, runbook::order};
-use crate::holders::{assert_has, ends};
+use crate::keys::holders::{assert_has, ends};
 use quorate_recovery::Remains;
 use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
 use quorate_types::{Format, Millis, Roster, RosterChain, Signed, SignedOrder};

@@ -1,7 +1,7 @@
 //! Ordinary mistakes with disks and copies, in clusters of one operator. Each ends with readable data.
 
 use super::{PLAINTEXT, RESCUE_ALONE, Reader, assert_opens, quorate, wait_for_quarantine};
-use crate::holders::{assert_has, copy, while_stopped};
+use crate::keys::holders::{assert_has, copy, while_stopped};
 use quorate_tests::{Cluster, ok, stderr};
 use std::fs;
 

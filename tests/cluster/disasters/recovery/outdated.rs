@@ -6,7 +6,7 @@ use super::{
     quorate, restrictions,
     runbook::order,
 };
-use crate::holders::copy;
+use crate::keys::holders::copy;
 use quorate_tests::{Cluster, Defect, Tap, eventually, json, ok, stderr};
 use std::{fs, process::Output};
 

@@ -5,7 +5,7 @@ use super::{
     route::RESCUE,
     runbook::{order, snapshot},
 };
-use crate::holders::{assert_has, copy};
+use crate::keys::holders::{assert_has, copy};
 use quorate_tests::{Cluster, binary, json, ok, stderr};
 use serde_json::json;
 use std::{

@@ -5,7 +5,7 @@ use super::{
     desk,
     route::{Route, line},
 };
-use crate::deployment::Step;
+use crate::installation::deployment::Step;
 use quorate_client::Home;
 use quorate_tests::{Cluster, binary, eventually, stderr};
 use quorate_types::{NodeEntry, Roster};

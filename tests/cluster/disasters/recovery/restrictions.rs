@@ -1,7 +1,7 @@
 //! Freezes, rules and mandates that a recovery must not drop unseen.
 
 use super::{quorate, runbook::order};
-use crate::holders::assert_has;
+use crate::keys::holders::assert_has;
 use quorate_tests::{Cluster, eventually, ok};
 use std::fs;
 

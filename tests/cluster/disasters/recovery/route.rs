@@ -1,6 +1,6 @@
 //! The ways through the runbook, as its prose describes them.
 
-use crate::deployment::{self, Step, sections};
+use crate::installation::deployment::{self, Step, sections};
 
 /// The commands that one symptom calls for.
 pub(crate) struct Route {

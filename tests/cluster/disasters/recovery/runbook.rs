@@ -7,9 +7,9 @@ use super::{
     wait_for_quarantine, wipe_servers,
 };
 use crate::{
-    deployment::{console_steps, sections},
-    founding::GUIDED_RECOVERIES,
-    holders::{assert_has, copy, ends},
+    installation::deployment::{console_steps, sections},
+    keys::holders::{assert_has, copy, ends},
+    membership::founding::GUIDED_RECOVERIES,
 };
 use quorate_tests::{Cluster, ok, stderr};
 use rustix::process::{Signal, kill_process};

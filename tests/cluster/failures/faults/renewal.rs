@@ -4,8 +4,8 @@
 
 use super::rig::{Fault, PATIENCE};
 use crate::{
-    holders::copy,
-    renewal::{ALICE, BOB, admin_command, administer, order, prepare},
+    keys::holders::copy,
+    membership::renewal::{ALICE, BOB, admin_command, administer, order, prepare},
 };
 use quorate_node::{Config, kek};
 use quorate_tests::{Cluster, binary, json, ok, stderr};

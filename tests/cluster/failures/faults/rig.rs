@@ -66,7 +66,7 @@ impl Fault {
 pub(crate) fn shim() -> &'static str {
     static BUILT: OnceLock<String> = OnceLock::new();
     BUILT.get_or_init(|| {
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/faults/shim.c");
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/failures/faults/shim.c");
         let library = concat!(env!("CARGO_TARGET_TMPDIR"), "/shim.so");
         // Other test processes load it meanwhile, and the loader passes over a half-written one.
         let own = format!("{library}.{}", std::process::id());

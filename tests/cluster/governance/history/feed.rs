@@ -1,7 +1,7 @@
 //! Every kind of decision reaches every reader, under one ID.
 
 use super::{Watcher, ask, events, public, run};
-use crate::recovery::appoint_custodians;
+use crate::disasters::recovery::appoint_custodians;
 use quorate_tests::{Cluster, ok, stderr};
 use serde_json::{Value, json};
 use std::{

@@ -1,7 +1,7 @@
 //! What a founding refuses: an impossible description, a wrong code, and a used or expired invitation.
 
 use super::team::{FOUND, GUESTS, RELAY, Team};
-use crate::holders::assert_has;
+use crate::keys::holders::assert_has;
 use quorate_rpc::room::now;
 use quorate_types::{
     Millis,

@@ -11,7 +11,7 @@ use super::{
     proxy::{Change, Fault, Frame, Proxy, Record},
     team::{FOUND, GUESTS, NODES, RELAY, Team},
 };
-use crate::holders::assert_has;
+use crate::keys::holders::assert_has;
 use quorate_client::backup::{Custodian, CustodianCard};
 use quorate_crypto::IdentityKey;
 use quorate_tests::reserved_address;

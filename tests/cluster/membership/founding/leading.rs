@@ -5,7 +5,7 @@ use super::{
     dialogue::{Dialogue, own_code, word},
     team::{FOUND, GUESTS, NODES, RELAY, Team},
 };
-use crate::holders::assert_has;
+use crate::keys::holders::assert_has;
 use quorate_tests::binary;
 use std::{fs, process::Command};
 

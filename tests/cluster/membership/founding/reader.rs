@@ -2,7 +2,7 @@
 //! their questions as people would who hear each other on the phone.
 
 use super::dialogue::{Dialogue, HOST, PATIENCE, POLL, invitation, own_code, spoken_answer, word};
-use crate::deployment::{NODES, Step, stands_for};
+use crate::installation::deployment::{NODES, Step, stands_for};
 use quorate_tests::Machines;
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -1,7 +1,7 @@
 //! A founder invites an operator who has release 0.1.2. The test takes the steps of that release's `join`.
 
 use super::team::{FOUND, NODES, RELAY, Team};
-use crate::holders::assert_has;
+use crate::keys::holders::assert_has;
 use quorate_client::ssh_agent::SshAgent;
 use quorate_crypto::hash::{Label, hash32};
 use quorate_rpc::room::{Room, now, topic};

@@ -2,8 +2,8 @@
 
 use super::dialogue::{Dialogue, cluster_code, invitation, own_code};
 use crate::{
-    holders::assert_has,
-    renewal::{ALICE, BOB, order},
+    keys::holders::assert_has,
+    membership::renewal::{ALICE, BOB, order},
 };
 use quorate_tests::{Cluster, binary, eventually, ok, reserved_address};
 use quorate_types::{

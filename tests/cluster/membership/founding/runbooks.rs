@@ -2,8 +2,8 @@
 
 use super::{Reader, assert_decrypts, found_with_data, reinstall, wipe};
 use crate::{
-    deployment::{Step, console_steps, page, sections},
-    holders::assert_has,
+    installation::deployment::{Step, console_steps, page, sections},
+    keys::holders::assert_has,
 };
 
 const PAGE: &str = "recover/runbooks";

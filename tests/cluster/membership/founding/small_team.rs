@@ -1,7 +1,7 @@
 //! The commands of `docs/operate/small-team.md`.
 
 use super::{add_first_key, assert_decrypts, reader::Reader, shorten_wait};
-use crate::deployment::{INSTALL, page, sections};
+use crate::installation::deployment::{INSTALL, page, sections};
 
 #[test]
 #[ignore = "ci"]

@@ -4,7 +4,7 @@ use super::{
     ALICE, BOB, FAILED, REFUSED, WAITING, administer, ends, has, has_cooled_off, order, prepare,
     report, run,
 };
-use crate::holders::copy;
+use crate::keys::holders::copy;
 use quorate_client::{Operator, board::Papers, operator::Via};
 use quorate_rpc::{
     DialOptions, Dialer,

@@ -1,7 +1,7 @@
 //! A hybrid version whose seating renewals use up.
 
 use super::{ALICE, REFUSED, administer, ends, has, prepare, prepare_by, report, run};
-use crate::operators::forge;
+use crate::governance::operators::forge;
 use quorate_client::Home;
 use quorate_crypto::IdentityKey;
 use quorate_tests::{Cluster, eventually, ok};

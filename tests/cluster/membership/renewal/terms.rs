@@ -1,7 +1,7 @@
 //! The terms that keys take along to other identities.
 
 use super::{ALICE, FAILED, NO_QUORUM, ends, has, prepare, report, run};
-use crate::{holders::copy, operators::forge};
+use crate::{governance::operators::forge, keys::holders::copy};
 use quorate_client::{Home, Operator, operator::Via};
 use quorate_tests::{Cluster, Defect, Tap, ok, stderr};
 use quorate_types::{Action, Order, sequel};

@@ -1,7 +1,7 @@
 //! Pairs that the coordinator makes before anybody signs.
 
 use super::{fails, run};
-use crate::holders::{configure, metric};
+use crate::keys::holders::{configure, metric};
 use quorate_tests::{Cluster, eventually, reserved_address};
 
 #[test]

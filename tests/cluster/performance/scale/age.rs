@@ -1,7 +1,7 @@
 //! The cost of daily commands in a cluster whose nodes have been renewed many times.
 
 use super::{ask, renewal::processor_seconds, seeded, setting};
-use crate::renewal::{administer, prepare};
+use crate::membership::renewal::{administer, prepare};
 use quorate_client::{Operator, observe::Scope, operator::Via};
 use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use std::{process::Output, time::Instant};

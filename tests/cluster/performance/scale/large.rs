@@ -2,8 +2,8 @@
 
 use super::{agree, run, setting, timed, with_keys};
 use crate::{
-    recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, file, wipe_servers},
-    renewal::{administer, prepare},
+    disasters::recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, file, wipe_servers},
+    membership::renewal::{administer, prepare},
 };
 use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
 use std::{

@@ -1,7 +1,7 @@
 //! Measures whether a refresh of many keys keeps its rate, and resumes after an interruption.
 
 use super::{ask, megabytes, seeded, setting};
-use crate::holders::{configure, metric};
+use crate::keys::holders::{configure, metric};
 use quorate_tests::{json, ok, reserved_address};
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! One node's renewal with many keys, and its cost beside that of a refresh.
 
 use super::{ask, seeded, setting, with_keys};
-use crate::renewal::{administer, prepare};
+use crate::membership::renewal::{administer, prepare};
 use quorate_tests::{Cluster, ok};
 use std::{fs, time::Instant};
 

@@ -1,7 +1,9 @@
 //! Measures a backup and a restore of many keys against their refresh.
 
 use super::{ask, seeded, setting};
-use crate::recovery::{RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers};
+use crate::disasters::recovery::{
+    RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers,
+};
 use quorate_tests::ok;
 use std::{
     fs,
