@@ -12,7 +12,7 @@ use crate::{
         output::{Render, Report},
         prompt::confirmed,
     },
-    ordering::{advice::unsigned, write},
+    ordering::{advice::unsigned, rewrite},
     render::{self, Before, history::Explanation, roster::describe_roster, rotation},
 };
 use quorate_client::{
@@ -38,7 +38,7 @@ pub(crate) async fn sign_file(
     let question = if version.is_some() { "Sign this roster" } else { "Sign this order" };
     ask(&lines(Some(operator), &review).await, question, yes)?;
     let papers = ordering.sign(review)?;
-    write(file, &papers)?;
+    rewrite(file, &papers)?;
     let (signers, needed) = papers.signers(&operator.cluster());
     let json = json!({ "signatures": signers.len(), "needed": needed });
     let mut report = Report::new(format!("signed: {} of {needed}", signers.len()), json);
