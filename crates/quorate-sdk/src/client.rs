@@ -3,9 +3,7 @@
 pub(crate) mod builder;
 mod disks;
 pub(crate) mod knowledge;
-mod overview;
 mod routing;
-mod tls_root;
 
 use crate::{
     client::builder::ClientBuilder,
@@ -38,6 +36,23 @@ use std::{
 
 /// A client of one cluster. Cheap to clone; all clones share keys, sessions and
 /// connections.
+///
+/// | task | start at |
+/// | --- | --- |
+/// | [open a client](#open-a-client), [look up keys](#look-up-keys) | [`open`](Self::open), [`key`](Self::key) |
+/// | [encrypt and decrypt](#encrypt-and-decrypt) | [`encrypt`](Self::encrypt), [`decrypt`](Self::decrypt) |
+/// | [process streams](#encrypt-and-decrypt-streams) | [`encrypt_stream`](Self::encrypt_stream), [`decrypt_stream`](Self::decrypt_stream) |
+/// | [get data keys](#get-data-keys) | [`data_key`](Self::data_key), [`unwrap_data_key`](Self::unwrap_data_key) |
+/// | sign with [Ed25519](#sign-with-ed25519), [ECDSA](#sign-with-ecdsa) or [RSA](#decrypt-and-sign-with-rsa) | [`sign`](Self::sign), [`sign_ecdsa`](Self::sign_ecdsa), [`sign_rsa`](Self::sign_rsa) |
+/// | [derive secrets](#derive-secrets) | [`derive`](Self::derive) |
+/// | [wrap and unwrap](#wrap-and-unwrap) | [`wrap`](Self::wrap), [`unwrap`](Self::unwrap) |
+///
+/// The less common tasks follow these: [signing versions](#find-the-versions-that-sign-and-verify),
+/// [tokens](#issue-json-web-tokens), [file signatures](#sign-files-for-minisign-ssh-and-git),
+/// [certificates](#issue-x509-certificates), [inspection](#inspect-the-cluster-and-its-keys),
+/// [audits](#audit-the-uses-of-keys), [canaries](#read-and-publish-canaries),
+/// [custody](#show-who-holds-a-key), [proposals](#propose-orders), [approvals](#ask-for-approvals),
+/// [mandates](#manage-keys-under-a-mandate) and [the owner's rule](#read-the-owners-rule).
 ///
 /// ```no_run
 /// use quorate_sdk::{Client, EncryptionContext};
@@ -118,12 +133,19 @@ impl Inner {
     }
 }
 
-/// Opening a client, its claims, and the look-up of keys.
+/// # Open a client
 impl Client {
     /// Opens the client of a home directory, which uses the cluster's coordinators. The first call
     /// connects. Use [`Client::builder`] for a sealed identity key or other options.
     ///
     /// Must be called inside a tokio runtime.
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), quorate_sdk::Error> {
+    /// let client = quorate_sdk::Client::open("quorate-dev/client")?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Home`] if the home directory is missing, incomplete or damaged.
@@ -132,6 +154,16 @@ impl Client {
     }
 
     /// Returns a builder for a client with options.
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), quorate_sdk::Error> {
+    /// use quorate_sdk::Client;
+    /// use std::time::Duration;
+    ///
+    /// let client = Client::builder().home("quorate-dev/client").timeout(Duration::from_secs(3)).build()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn builder() -> ClientBuilder {
         ClientBuilder::default()
@@ -192,7 +224,10 @@ impl Client {
     pub fn cluster(&self) -> Arc<Cluster> {
         self.0.cluster()
     }
+}
 
+/// # Look up keys
+impl Client {
     /// Fetches, verifies and pins the newest version of a key, by its name or an alias.
     ///
     /// A key that decrypts comes with [its state](Key::state), which is fetched at the same time. If it
@@ -201,6 +236,14 @@ impl Client {
     /// If the cluster is unreachable or does not show the key to this client, returns the newest
     /// pinned version with the last state that the client saw, so that encryption keeps working. They
     /// may precede a deletion, or a rotation, even one that made the key hybrid.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// let key = client.key("payroll").await?;
+    /// println!("{} has version {}", key.name(), key.version());
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::UnknownKey`], or [`Error::Verification`] with the party that sent a record which
@@ -255,6 +298,13 @@ impl Client {
     ///
     /// A pinned version comes with the last state that the client saw, so it has
     /// [the risk of a kept key](Key#data-loss). [`Client::key`] brings that state up to date.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// let first = client.key_version("payroll", quorate_sdk::KeyVersion::FIRST).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The same as for [`Client::key`].

@@ -27,6 +27,16 @@ impl Client {
     /// Fetches and verifies everything about a key's custody, and asks its nodes to confirm that
     /// nothing is missing. [`KeyCustody::confirmed_at`] shows whether enough of them did.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// let custody = client.custody("payroll").await?;
+    /// if custody.confirmed_at().is_some() {
+    ///     let statement = client.sign_custody(&custody, &[], &[]);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// The same as for [`Client::key`] and [`Client::access`].
     pub async fn custody(&self, name: &str) -> Result<KeyCustody, Error> {

@@ -4,6 +4,8 @@
 //!
 //! # Tasks
 //!
+//! The page of [`Client`] groups its methods by task, with the everyday ones first.
+//!
 //! | task | start at |
 //! | --- | --- |
 //! | encrypt and decrypt messages | [`Key::encrypt`], [`Client::decrypt`], [`Client::decrypt_batch`] |
@@ -26,18 +28,30 @@
 //! All types in signatures are exported here: the common ones at the root, the others in [`types`]
 //! and [`crypto`].
 
+// Rustdoc lists the methods of `Client` in the order of these declarations, and those of a submodule
+// before those of its parent. The everyday ones come first. The first `impl Client` of a task has its
+// heading, to which the table in `client.rs` links. Blank lines keep rustfmt from sorting the modules.
+mod client;
+mod operation;
+
+mod formats;
+mod overview;
+mod trust;
+
 pub mod audit;
+pub mod custody;
+mod proposals;
+
 pub mod board;
+
+// These modules add no documented method to `Client`.
 mod chains;
 mod ciphertext;
-mod client;
 mod compat;
 pub mod crypto;
-pub mod custody;
 mod disk;
 mod error;
 mod finding;
-mod formats;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod internal;
@@ -45,11 +59,8 @@ mod key;
 mod network;
 #[doc(hidden)]
 pub mod news;
-mod operation;
-mod proposals;
 mod request;
 mod timing;
-mod trust;
 mod workload;
 
 pub use board::{MandateError, Mandated};
@@ -82,9 +93,11 @@ pub use network::api::{
 };
 pub use operation::{
     datakey::{CacheLimits, DATA_KEY_LEN, DataKey, DataKeyCache},
-    decrypt::{Plaintext, Streamed},
+    decrypt::Plaintext,
     derive::{Derived, MAX_DERIVE_INPUT},
-    sign::{MAX_SIGN_MESSAGE, Signature, versions::VersionStatus},
+    sign::{MAX_SIGN_MESSAGE, Signature},
+    stream::Streamed,
+    versions::VersionStatus,
     wrap::{MAX_WRAP, ToUnwrap, ToWrap, WrapCheck, Wrapped},
 };
 pub use quorate_quorum::recovery::Registers;

@@ -26,12 +26,21 @@ use version::{
     still_valid, successor,
 };
 
-/// Proposals of orders for operators to sign.
+/// # Propose orders
+///
+/// A proposal has no authority until operators sign it.
 impl Client {
     /// Returns an unsigned order that creates a key on all nodes and grants it to this client.
     ///
     /// The threshold is the highest among this client's keys, and at least a majority of the nodes. A
     /// client that the cluster knows only as a member of a group gets no grant.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// let unsigned = client.propose_key("invoices", quorate_sdk::Purpose::Decrypt).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Party`] if no party answers; [`Error::Order`] if the order would break a

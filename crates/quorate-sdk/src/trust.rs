@@ -10,6 +10,7 @@ mod look_up;
 pub(crate) mod mandated;
 mod recovered;
 pub(crate) mod state;
+mod tls_root;
 
 use crate::{
     client::Inner,

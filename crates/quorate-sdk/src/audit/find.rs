@@ -96,7 +96,9 @@ impl Trace {
     }
 }
 
-/// The search for ciphertexts and messages in the nodes' logs.
+/// # Audit the uses of keys
+///
+/// These calls read the nodes' logs. The module [`audit`](crate::audit) shows how to list uses.
 impl Client {
     /// Finds who has decrypted or signed these things, and when, among the uses that match a filter.
     /// It compares the digests here, so nodes learn at most which key is searched.

@@ -45,7 +45,7 @@ pub struct ApprovalRule {
     pub rule: Rule,
 }
 
-/// Approvals for single uses.
+/// # Ask for approvals
 impl Client {
     /// Returns a clone that asks for approvals where a key demands them. Each request to decrypt,
     /// sign, derive, wrap or unwrap then goes to the approvers' inboxes, waits for their signatures,

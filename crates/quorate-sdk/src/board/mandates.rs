@@ -98,6 +98,7 @@ impl MandateStatus {
     }
 }
 
+/// The list of mandates.
 impl Client {
     /// Lists mandates by prefix: all for an operator, and a client's own. Replaced ones are left out.
     ///

@@ -105,9 +105,19 @@ impl OwnerRule {
     }
 }
 
+/// # Read the owner's rule
 impl Client {
     /// Asks every node for the owner's rule, and pins it in the home. Once it is pinned, only the word
     /// of own nodes changes or ends it, so it is also returned while no node answers.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// if let Some(rule) = client.owner_rule().await? {
+    ///     println!("{} nodes enforce the rule", rule.enforced_by.len());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// Fails if no node answers and no rule is pinned, unless the cluster is too old to have a board.

@@ -13,10 +13,19 @@ use quorate_types::{
 };
 use std::time::Duration;
 
-/// Canaries.
+/// # Read and publish canaries
 impl Client {
     /// Fetches the newest canary of each node. A canary never goes back behind one that this home
     /// has seen. A cluster of an older release has none.
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, Millis, NodeIndex};
+    /// # async fn example(client: Client, node: NodeIndex, now: Millis) -> Result<(), quorate_sdk::Error> {
+    /// let canaries = client.canaries().await?;
+    /// println!("{:?}", canaries.state(node, now));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Party`] if no node answers.

@@ -5,7 +5,7 @@ use quorate_rpc::Deadline;
 use quorate_types::{Cluster, Format, SignedOrder, VerifiedOrder, export::MAX_EXPORTS};
 use std::collections::BTreeMap;
 
-/// The history of a key's exports.
+/// # Show who holds a key
 impl Client {
     /// Fetches all orders that ever exported a key version, oldest first. Asks every reachable
     /// party, so that an export stays hidden only if all of them withhold it.

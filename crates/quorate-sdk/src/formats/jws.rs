@@ -20,7 +20,7 @@ use serde_json::Value;
 /// A JSON object, such as a header.
 pub type Object = serde_json::Map<String, Value>;
 
-/// JSON web tokens and signatures.
+/// # Issue JSON web tokens
 impl Client {
     /// Issues a token under the version of a key that signs. It adds no claims, not even `exp`.
     ///

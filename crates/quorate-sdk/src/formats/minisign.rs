@@ -31,7 +31,7 @@ pub const MAX_COMMENT: usize = 512;
 /// The tag of a key's state that stores the id under which an imported key was published.
 pub const KEY_ID_TAG: &str = "minisign-key-id";
 
-/// Signatures of files for minisign.
+/// # Sign files for minisign, SSH and git
 impl Client {
     /// Signs a file of any size with the newest version of an Ed25519 key. Returns the text that
     /// `minisign -V` reads. The signature covers `trusted_comment` too.

@@ -45,6 +45,14 @@ impl Client {
     /// the text that `ssh-keygen -Y verify` reads. The namespace says what the signature is for,
     /// such as `git`.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let file = std::fs::File::open("app.tar.gz")?;
+    /// std::fs::write("app.tar.gz.sig", client.sign_ssh("release", "file", file).await?)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`SignatureFileError`].
     pub async fn sign_ssh(

@@ -93,6 +93,19 @@ impl Client {
 
     /// Creates a certificate that the key signs for itself. With [`Usage::Authority`] it is a root.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// use quorate_sdk::x509::{Profile, Usage};
+    ///
+    /// let mut profile = Profile::new([Usage::Authority]);
+    /// profile.subject = Some("O=Example,CN=Example Root".parse()?);
+    /// let key = client.key("root").await?;
+    /// let root = client.self_signed_certificate(&key, &profile, &Default::default()).await?;
+    /// print!("{}", root.to_pem());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// The same as for [`Client::certificate_request`].
     pub async fn self_signed_certificate(

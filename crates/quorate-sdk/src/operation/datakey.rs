@@ -26,9 +26,21 @@ pub struct DataKey {
     pub wrapped: Vec<u8>,
 }
 
-/// Data keys for your own cipher.
+/// # Get data keys
+///
+/// A data key is for your own cipher. A [`DataKeyCache`] reuses data keys within limits.
 impl Client {
     /// Generates a data key of 32 bytes, and encrypts it under a key that decrypts or wraps.
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, EncryptionContext, Key};
+    /// # async fn example(client: Client, key: Key, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
+    /// let data_key = client.data_key(&key, &context).await?;
+    /// let for_the_cipher: &[u8; 32] = data_key.plaintext.expose();
+    /// let to_store_with_the_data: Vec<u8> = data_key.wrapped;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The same as for [`Client::encrypt`].
@@ -72,6 +84,15 @@ impl Client {
     }
 
     /// Decrypts a stored data key.
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, EncryptionContext};
+    /// # async fn example(client: Client, wrapped: Vec<u8>, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
+    /// let data_key = client.unwrap_data_key(&wrapped, &context).await?;
+    /// let for_the_cipher: &[u8; 32] = data_key.expose();
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The same as for [`Client::decrypt`]; [`Error::Ciphertext`] also if the plaintext is not 32

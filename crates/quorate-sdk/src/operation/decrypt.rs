@@ -1,4 +1,4 @@
-//! Decryption of one ciphertext, a batch or a stream.
+//! Decryption of one ciphertext or a batch, and re-encryption.
 //!
 //! Only a ciphertext's head goes to the nodes. Their partials give the payload key, with which the
 //! client opens the payload locally.
@@ -8,49 +8,25 @@ mod tdh2;
 
 use self::tdh2::{Item, Opening};
 use crate::{
-    ciphertext::{
-        self, async_stream, payload,
-        stream::{blocking, read_full},
-    },
+    ciphertext::{self, payload},
     client::Client,
     error::{CiphertextError, Error},
+    key::Key,
     operation::wrap::{Committed, KeyInput, Unwrapping, hybrid::Sealed as SealedData},
     request::{Failed, max_items, report::Report, sharing::MAX_SHARED},
 };
 use quorate_crypto::{
     SecretBytes,
-    tdh2::{
-        Ciphertext,
-        hybrid::{MAX_SLOTS_LEN, bound_header},
-    },
+    tdh2::{Ciphertext, hybrid::bound_header},
 };
 use quorate_types::{
-    EncryptionContext, Format, KeyName, KeyVersion, Purpose, RefusalReason,
-    ciphertext::{MAX_HEAD, Sealed},
+    EncryptionContext, Format, KeyName, KeyVersion, Purpose, RefusalReason, ciphertext::Sealed,
 };
-use std::{
-    collections::BTreeMap,
-    io::{Read, Write},
-};
-use tokio::io::{AsyncRead, AsyncWrite};
+use std::collections::BTreeMap;
 use zeroize::Zeroizing;
-
-/// The most bytes before a payload: a head, and the slots of a hybrid key.
-const MAX_FRONT: usize = MAX_HEAD + MAX_SLOTS_LEN;
 
 /// A decrypted message, wiped on drop.
 pub type Plaintext = Zeroizing<Vec<u8>>;
-
-/// The result of encrypting or decrypting a stream.
-#[derive(Debug)]
-pub struct Streamed<W> {
-    /// The flushed writer, which has received the whole output.
-    pub writer: W,
-    /// The nodes that answered, and those that lied.
-    pub report: Report,
-    /// Bytes of payload that were read.
-    pub bytes: u64,
-}
 
 /// The heads of a batch that belong to one key version, with their positions in the batch.
 struct Group {
@@ -64,10 +40,19 @@ enum Heads {
     Wrapped(Vec<Committed>),
 }
 
-/// Decryption.
+/// Decryption and re-encryption.
 impl Client {
     /// Decrypts a ciphertext with the key and version that it names. `context` must be the same as
     /// at encryption.
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::Client;
+    /// # async fn example(client: Client, ciphertext: Vec<u8>) -> Result<(), quorate_sdk::Error> {
+    /// let context = quorate_sdk::EncryptionContext::from_pairs([("app", "payroll")])?;
+    /// let plaintext = client.decrypt(&ciphertext, &context).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Ciphertext`] for a damaged ciphertext or a wrong context, [`Error::Refused`] if the
@@ -99,6 +84,19 @@ impl Client {
 
     /// Decrypts many ciphertexts under one context, and returns a result for each, in order. One
     /// request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28, or the key is hybrid).
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, EncryptionContext};
+    /// # async fn example(client: Client, ciphertexts: Vec<Vec<u8>>, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
+    /// for result in client.decrypt_batch(&ciphertexts, &context).await? {
+    ///     match result {
+    ///         Ok(plaintext) => println!("{} bytes", plaintext.len()),
+    ///         Err(error) => eprintln!("skipped: {error}"),
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The same as for [`Client::decrypt`], but a bad ciphertext fails only its own result, as does
@@ -187,71 +185,35 @@ impl Client {
         Ok((results.into_iter().map(|r| r.unwrap_or_else(missing)).collect(), report))
     }
 
-    /// Decrypts a blocking stream of any size in constant memory, on separate threads.
+    /// Decrypts a ciphertext and encrypts it under another key or a newer version. The plaintext
+    /// never leaves this process.
     ///
-    /// The writer receives only verified plaintext, but that is complete only if the call returns
-    /// `Ok`: a truncated ciphertext fails at its end.
-    ///
-    /// # Errors
-    /// The same as for [`Client::decrypt`], and [`Error::Io`].
-    pub async fn decrypt_stream<R, W>(
-        &self,
-        mut reader: R,
-        mut writer: W,
-        context: &EncryptionContext,
-    ) -> Result<Streamed<W>, Error>
-    where
-        R: Read + Send + 'static,
-        W: Write + Send + 'static,
-    {
-        // Only the head is needed to ask the nodes. The rest is read once the key is known.
-        let (front, reader) = blocking(move || {
-            let mut front = vec![0; MAX_FRONT];
-            let length = read_full(&mut reader, &mut front)
-                .map_err(|error| Error::Io { what: "reading the ciphertext", error })?;
-            front.truncate(length);
-            Ok((front, reader))
-        })
-        .await?;
-        let (head, payload) = ciphertext::split(&front, self.cluster().fingerprint())?;
-        let (key, payload, report) = self.payload_key(head, payload, context).await?;
-        // Most heads are shorter than `MAX_FRONT`, so the payload's first bytes were read too.
-        let payload = payload.to_vec();
-        blocking(move || {
-            let reader = std::io::Cursor::new(payload).chain(reader);
-            let bytes = payload::open_stream(&key, reader, &mut writer)?;
-            Ok(Streamed { writer, report, bytes })
-        })
-        .await
-    }
-
-    /// Decrypts an async stream of any size, in 64 KiB chunks and without extra threads. Flushes
-    /// the writer, but does not shut it down.
-    ///
-    /// The writer receives only verified plaintext, but that is complete only if the call returns
-    /// `Ok`.
+    /// ```no_run
+    /// # use quorate_sdk::{Client, EncryptionContext};
+    /// # async fn example(client: Client, ciphertext: Vec<u8>, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
+    /// let newest = client.key("payroll").await?;
+    /// let ciphertext = client.reencrypt(&ciphertext, &context, &newest, &context).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
-    /// The same as for [`Client::decrypt_stream`].
-    pub async fn decrypt_async_stream<W: AsyncWrite + Unpin>(
+    /// The same as for [`Client::decrypt`] and [`Client::encrypt`].
+    pub async fn reencrypt(
         &self,
-        mut reader: impl AsyncRead + Unpin,
-        mut writer: W,
+        ciphertext: &[u8],
         context: &EncryptionContext,
-    ) -> Result<Streamed<W>, Error> {
-        let mut front = Vec::new();
-        async_stream::fill(&mut reader, &mut front, MAX_FRONT).await?;
-        let (head, payload) = ciphertext::split(&front, self.cluster().fingerprint())?;
-        let (key, payload, report) = self.payload_key(head, payload, context).await?;
-        // The payload begins with the bytes that were read beyond the head.
-        let reader = tokio::io::AsyncReadExt::chain(payload, reader);
-        let bytes = payload::open_async_stream(&key, reader, &mut writer).await?;
-        Ok(Streamed { writer, report, bytes })
+        to: &Key,
+        to_context: &EncryptionContext,
+    ) -> Result<Vec<u8>, Error> {
+        to.must_seal()?;
+        let plaintext: Plaintext = self.decrypt(ciphertext, context).await?;
+        self.encrypt(to, &plaintext, to_context).await
     }
 
     /// Asks a quorum for the payload key of one ciphertext. Also returns the payload within the
     /// bytes that follow the head.
-    async fn payload_key<'c>(
+    pub(super) async fn payload_key<'c>(
         &self,
         head: Sealed,
         rest: &'c [u8],
@@ -276,7 +238,7 @@ impl Client {
         name: &KeyName,
         version: KeyVersion,
         purpose: Purpose,
-    ) -> Result<crate::Key, Error> {
+    ) -> Result<Key, Error> {
         // Aliases are not resolved: a ciphertext binds the key's own name, and an alias can move.
         let key = self.0.key_version(name, version).await.map_err(|error| match error {
             Error::UnknownKey { name, .. } => CiphertextError::UnknownKey { name, version }.into(),
@@ -293,7 +255,7 @@ impl Client {
     /// Asks a quorum for the payload keys of as many heads as fit into one request.
     async fn open_group(
         &self,
-        key: &crate::Key,
+        key: &Key,
         group: Group,
         context: &EncryptionContext,
     ) -> Result<(Vec<(usize, Result<SecretBytes<32>, CiphertextError>)>, Report), Error> {
@@ -325,7 +287,7 @@ impl Client {
     /// Returns the payload key or the defect of each item, in order.
     async fn open_items(
         &self,
-        key: &crate::Key,
+        key: &Key,
         mut items: Vec<Item>,
         context: &EncryptionContext,
     ) -> Result<(Vec<Result<SecretBytes<32>, CiphertextError>>, Report), Error> {
@@ -369,7 +331,7 @@ impl Group {
         at: usize,
         head: Sealed,
         rest: &'c [u8],
-        key: &crate::Key,
+        key: &Key,
     ) -> Result<&'c [u8], CiphertextError> {
         let (slots, payload) = (rest.split_at_checked(key.slots_len()))
             .ok_or(CiphertextError::Truncated("its capsules are not whole"))?;

@@ -30,7 +30,7 @@ pub type Derived = SecretBytes<OUTPUT_LEN>;
 /// The longest input that [`Client::derive`] accepts, in bytes.
 pub const MAX_DERIVE_INPUT: usize = 64 * 1024;
 
-/// The derivation of secrets from inputs that no node sees.
+/// # Derive secrets
 impl Client {
     /// Derives a secret from an input under the newest version of a key. A version always gives the
     /// same secret, with any quorum. Nodes and coordinators see neither input nor output, nor
@@ -38,6 +38,14 @@ impl Client {
     ///
     /// `context` is part of the input; nodes see it too and may decide by it, but cannot check
     /// that it is the one in the input.
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, EncryptionContext};
+    /// # async fn example(client: Client, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
+    /// let secret = client.derive("ids", b"alice@example.org", &context).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// After a rotation, this call gives another secret. For one that must last, name the version:
     ///

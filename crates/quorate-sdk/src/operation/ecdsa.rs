@@ -22,7 +22,7 @@ use quorate_crypto::ecdsa::Signature;
 use quorate_types::{EncryptionContext, Operation, ecdsa::MAX_PRESIGNATURES, signing::MAX_MESSAGE};
 use stock::Caller;
 
-/// ECDSA signatures.
+/// # Sign with ECDSA
 impl Client {
     /// Signs a message of at most [`MAX_SIGN_MESSAGE`](crate::MAX_SIGN_MESSAGE) bytes with ECDSA
     /// and SHA-256, under the newest version of a key. The signature is verified and has a low `s`.

@@ -1,17 +1,8 @@
 //! Encryption with either kind of key: locally to the public key of a key that decrypts, or under
 //! one-time keys that a quorum computes for a key that wraps.
 
-mod pipe;
-
 use crate::{
-    ciphertext::{payload, stream::blocking},
-    client::Client,
-    error::Error,
-    key::Key,
-    operation::{
-        decrypt::{Plaintext, Streamed},
-        wrap::KeyInput,
-    },
+    ciphertext::payload, client::Client, error::Error, key::Key, operation::wrap::KeyInput,
     request::report::Report,
 };
 use quorate_crypto::{SecretBytes, stream::Sealer, wrap::draw_nonce};
@@ -19,8 +10,6 @@ use quorate_types::{
     CiphertextHeader, EncryptionContext, Format, Purpose, ciphertext::WrappedHead,
 };
 use rand::CryptoRng;
-use std::io::{Read, Write};
-use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A ciphertext's head, and the key of its payload.
 struct NewHead {
@@ -28,13 +17,22 @@ struct NewHead {
     key: SecretBytes<32>,
 }
 
-/// Encryption and re-encryption.
+/// # Encrypt and decrypt
 impl Client {
     /// Encrypts a message in memory under a key that decrypts or wraps. The same `context` is
     /// needed to decrypt; it is not in the ciphertext.
     ///
     /// For a key that decrypts this is [`Key::encrypt`], which is local and needs no grant. A key
     /// that wraps needs a quorum and a grant; its ciphertexts are 192 bytes shorter.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// let key = client.key("payroll").await?;
+    /// let context = quorate_sdk::EncryptionContext::from_pairs([("app", "payroll")])?;
+    /// let ciphertext = client.encrypt(&key, b"a secret", &context).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does neither; [`Error::Refused`] for one that awaits
@@ -53,6 +51,14 @@ impl Client {
     /// Encrypts many messages under one context, in order, all or none. For a key that wraps, one
     /// request carries up to 1,024 messages (fewer if `t` is above 28), and the report names the
     /// nodes that answered or lied.
+    ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, EncryptionContext, Key};
+    /// # async fn example(client: Client, key: Key, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
+    /// let (ciphertexts, _) = client.encrypt_batch(&key, &["first", "second"], &context).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The same as for [`Client::encrypt`].
@@ -77,116 +83,8 @@ impl Client {
         Ok((ciphertexts.collect::<Result<_, _>>()?, report))
     }
 
-    /// Encrypts a blocking stream of any size in constant memory, on separate threads.
-    ///
-    /// # Errors
-    /// The same as for [`Client::encrypt`], and [`Error::Io`]. After an error the output is
-    /// incomplete.
-    pub async fn encrypt_stream<R, W>(
-        &self,
-        key: &Key,
-        reader: R,
-        mut writer: W,
-        context: &EncryptionContext,
-    ) -> Result<Streamed<W>, Error>
-    where
-        R: Read + Send + 'static,
-        W: Write + Send + 'static,
-    {
-        let (head, sealer, report) = self.begin_stream(key, context).await?;
-        blocking(move || {
-            let bytes = payload::seal_stream(&head, sealer, reader, &mut writer)?;
-            Ok(Streamed { writer, report, bytes })
-        })
-        .await
-    }
-
-    /// Encrypts an async stream of any size, in 64 KiB of memory and without extra threads. Flushes
-    /// the writer, but does not shut it down.
-    ///
-    /// # Errors
-    /// The same as for [`Client::encrypt_stream`]. The output of a failed or cancelled call is
-    /// incomplete and must be discarded.
-    pub async fn encrypt_async_stream<W: AsyncWrite + Unpin>(
-        &self,
-        key: &Key,
-        reader: impl AsyncRead + Unpin,
-        mut writer: W,
-        context: &EncryptionContext,
-    ) -> Result<Streamed<W>, Error> {
-        let (head, sealer, report) = self.begin_stream(key, context).await?;
-        let bytes = payload::seal_async_stream(&head, sealer, reader, &mut writer).await?;
-        Ok(Streamed { writer, report, bytes })
-    }
-
-    /// Decrypts a ciphertext and encrypts it under another key or a newer version. The plaintext
-    /// never leaves this process.
-    ///
-    /// # Errors
-    /// The same as for [`Client::decrypt`] and [`Client::encrypt`].
-    pub async fn reencrypt(
-        &self,
-        ciphertext: &[u8],
-        context: &EncryptionContext,
-        to: &Key,
-        to_context: &EncryptionContext,
-    ) -> Result<Vec<u8>, Error> {
-        to.must_seal()?;
-        let plaintext: Plaintext = self.decrypt(ciphertext, context).await?;
-        self.encrypt(to, &plaintext, to_context).await
-    }
-
-    /// Re-encrypts a blocking stream of any size in constant memory. The output is a complete
-    /// ciphertext only if the call returns `Ok`.
-    ///
-    /// # Errors
-    /// The same as for [`Client::decrypt_stream`] and [`Client::encrypt_stream`].
-    pub async fn reencrypt_stream<R, W>(
-        &self,
-        reader: R,
-        writer: W,
-        context: &EncryptionContext,
-        to: &Key,
-        to_context: &EncryptionContext,
-    ) -> Result<Streamed<W>, Error>
-    where
-        R: Read + Send + 'static,
-        W: Write + Send + 'static,
-    {
-        to.must_seal()?;
-        let (inlet, outlet) = pipe::pipe();
-        let opening = async {
-            let opened = self.decrypt_stream(reader, inlet, context).await?;
-            // Without this mark no last chunk is sealed, so a truncated input cannot become a
-            // valid, shorter ciphertext.
-            let inlet = opened.writer;
-            // The pipe may be full while the other side still awaits its quorum in this same task.
-            blocking(|| {
-                inlet.end().map_err(|error| Error::Io { what: "writing the plaintext", error })
-            })
-            .await?;
-            Ok(opened.report)
-        };
-        // Both sides must run at once, since the pipe holds only a few pieces.
-        let sealing = self.encrypt_stream(to, outlet, writer, to_context);
-        let (opened, sealed) = tokio::join!(opening, sealing);
-        match (opened, sealed) {
-            (Ok(report), Ok(mut sealed)) => {
-                sealed.report.merge(report);
-                Ok(sealed)
-            }
-            // A failure of one side breaks the pipe for the other. Report the original cause.
-            (Err(Error::Io { error, .. }), Err(cause))
-                if error.kind() == std::io::ErrorKind::BrokenPipe =>
-            {
-                Err(cause)
-            }
-            (Err(error), _) | (Ok(_), Err(error)) => Err(error),
-        }
-    }
-
     /// Creates the head of a new ciphertext and the sealer of its payload, for either kind of key.
-    async fn begin_stream(
+    pub(super) async fn begin_stream(
         &self,
         key: &Key,
         context: &EncryptionContext,

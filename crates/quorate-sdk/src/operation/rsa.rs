@@ -30,6 +30,16 @@ impl Client {
     /// Signs a digest under the newest version of an RSA key. The signature is verified, and as long
     /// as the modulus.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// use quorate_sdk::rsa::{Hash, Message, Padding};
+    ///
+    /// let message = Message::of(Padding::Pkcs1, Hash::Sha256, b"v1.2.3 is good");
+    /// let signature = client.sign_rsa("installer", &message).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// Only the version that has signed verifies it. [`Client::sign_rsa_newest`] shows which one that is:
     ///
     /// ```no_run

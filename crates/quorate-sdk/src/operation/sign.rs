@@ -9,7 +9,6 @@ mod older;
 pub(crate) mod pool;
 mod refill;
 mod verify;
-pub(crate) mod versions;
 
 use crate::{
     client::Client,
@@ -50,10 +49,17 @@ const MAX_BYTES: usize = 900 * 1024;
 /// The most messages of one request. A busy node needs longer for 1,024 than its time limit allows.
 const MAX_MESSAGES: usize = 256;
 
-/// Ed25519 signatures.
+/// # Sign with Ed25519
 impl Client {
     /// Signs a message of at most [`MAX_SIGN_MESSAGE`] bytes under the newest version of a key.
     /// The client verifies the signature under the pinned public key before it returns it.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// let signature = client.sign("release", b"v1.2.3 is good").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// Only the version that has signed verifies the signature. [`Client::sign_newest`] shows which one
     /// that is, so that you can store it:

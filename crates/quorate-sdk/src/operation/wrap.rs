@@ -19,6 +19,7 @@ use crate::{
         sharing::MAX_SHARED,
     },
 };
+use checked::CombinedTwice;
 use hybrid::{Agreed, Sealed};
 use quorate_crypto::{
     SecretBytes,
@@ -95,7 +96,7 @@ impl Wrapped {
     }
 }
 
-/// Wrapping under one-time keys.
+/// # Wrap and unwrap
 impl Client {
     /// Wraps plaintexts as if under a symmetric key that no party holds. Each plaintext gets its
     /// own one-time key, from nodes that have all proved their partials. A hybrid key needs more
@@ -150,6 +151,17 @@ impl Client {
     /// Reverses [`Client::wrap`], and returns a result for each item, in order. The format has no
     /// commitment to the one-time key, so every node proves its partials, unless the key is hybrid.
     ///
+    /// ```no_run
+    /// # use quorate_sdk::{Client, KeyVersion, Wrapped};
+    /// # async fn example(client: Client, version: KeyVersion, wrapped: Wrapped) -> Result<(), quorate_sdk::Error> {
+    /// let key = client.key_version("volumes", version).await?;
+    /// let item = quorate_sdk::ToUnwrap { wrapped: &wrapped, other_data: b"vol-7" };
+    /// let (mut results, _) = client.unwrap(&key, &[item], &Default::default()).await?;
+    /// let plaintext = results.remove(0)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// The same as for [`Client::wrap`], but a damaged item fails only its own result. Under a
     /// hybrid key, that needs as many nodes as wrapping; with fewer it fails the call as an outage.
@@ -188,6 +200,34 @@ impl Client {
             Ok(plaintext)
         });
         Ok((plaintexts.collect(), report))
+    }
+
+    /// Wraps one item as [`Client::wrap`] does, and returns a check that the result can be unwrapped.
+    ///
+    /// The check's one-time key is computed a second time from the nodes' verified partials. It
+    /// detects a fault of this machine's memory or processor before the plaintext is discarded.
+    ///
+    /// # Errors
+    /// The same as for [`Client::wrap`].
+    pub async fn wrap_with_check(
+        &self,
+        key: &Key,
+        item: ToWrap<'_>,
+        context: &EncryptionContext,
+    ) -> Result<(Wrapped, WrapCheck, Report), Error> {
+        key.must_allow(Operation::Wrap)?;
+        check_lengths(&[item])?;
+        let nonce = wrap::draw_nonce(item.plaintext, item.other_data, &mut rand::rng());
+        let inputs = [KeyInput { header: Vec::new(), nonce }];
+        let work = CombinedTwice(Proven { inputs: &inputs, context });
+        // One key seals now. Its twin goes into the check, which opens the result with it.
+        let ([sealing_key, opening_key], report) =
+            self.work(key, &work).await.map_err(Failed::into_error)?;
+        // The request may have brought the new roster, and followed the name to another key.
+        self.0.require_believed(key).await?;
+        let mut ciphertext = item.plaintext.to_vec();
+        let tag = sealing_key.seal(item.other_data, &mut ciphertext);
+        Ok((Wrapped { nonce, ciphertext, tag }, WrapCheck { nonce, key: opening_key }, report))
     }
 
     /// Asks for one-time keys to encrypt under, and fails if a recovery has lost the version.

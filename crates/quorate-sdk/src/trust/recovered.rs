@@ -15,6 +15,7 @@ use quorate_recovery::{last_recovery, lost_name};
 use quorate_rpc::BoxFuture;
 use quorate_types::{KeyName, KeyVersion, VerifiedOrder};
 
+/// The versions that a recovery has lost.
 impl Client {
     /// Returns whether the rosters that the client knows show a recovery. Not a stable interface.
     #[doc(hidden)]

@@ -36,9 +36,17 @@ impl std::fmt::Debug for Mandated {
     }
 }
 
+/// # Manage keys under a mandate
 impl Client {
     /// Returns the calls that this client may make as the holder of a mandate. They need a
     /// coordinator.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::MandateError> {
+    /// let key = client.mandated().create("shop/bucket-7", quorate_sdk::Purpose::Decrypt).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn mandated(&self) -> Mandated {
         Mandated { client: self.clone() }

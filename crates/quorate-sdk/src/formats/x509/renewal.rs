@@ -32,7 +32,10 @@ impl Renewal {
     }
 }
 
-/// The renewal of a root.
+/// # Issue X.509 certificates
+///
+/// Start with [`Client::self_signed_certificate`], [`Client::certificate_request`] or
+/// [`Client::issue_certificate`].
 impl Client {
     /// Signs the key's root certificate again, which may have expired. Subject, key identifier,
     /// start and extensions keep their bytes. A root of version 1 gets an authority's extensions.

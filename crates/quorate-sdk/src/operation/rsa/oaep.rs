@@ -11,7 +11,7 @@ use quorate_crypto::rsa::{Ciphertext, Oaep, PublicKey};
 use quorate_types::EncryptionContext;
 use zeroize::Zeroizing;
 
-/// RSA decryption.
+/// # Decrypt and sign with RSA
 impl Client {
     /// Decrypts an RSA-OAEP ciphertext under the newest version of a key. A ciphertext does not name
     /// its version, so after a rotation this call fails for earlier ones. Store the version with a

@@ -1,55 +1,21 @@
 //! Wrapping with a trial decryption that needs no second request.
 
-use super::{
-    KeyInput, ProofCheck, Proven, ToWrap, Wrapped, check_lengths, combine, hybrid::Agreed,
-};
+use super::{KeyInput, ProofCheck, Proven, ToWrap, Wrapped, combine, hybrid::Agreed};
 use crate::{
-    client::Client,
     error::Error,
-    key::Key,
     request::{Call, Collection, Failed, Work, report::Report},
 };
-use quorate_crypto::wrap::{self, Nonce, OneTimeKey};
+use quorate_crypto::wrap::{Nonce, OneTimeKey};
 use quorate_rpc::BoxFuture;
 use quorate_types::{EncryptionContext, Operation};
 use std::sync::Arc;
 use zeroize::Zeroizing;
 
-/// Wrapping with a trial decryption.
-impl Client {
-    /// Wraps one item as [`Client::wrap`] does, and returns a check that the result can be unwrapped.
-    ///
-    /// The check's one-time key is computed a second time from the nodes' verified partials. It
-    /// detects a fault of this machine's memory or processor before the plaintext is discarded.
-    ///
-    /// # Errors
-    /// The same as for [`Client::wrap`].
-    pub async fn wrap_with_check(
-        &self,
-        key: &Key,
-        item: ToWrap<'_>,
-        context: &EncryptionContext,
-    ) -> Result<(Wrapped, WrapCheck, Report), Error> {
-        key.must_allow(Operation::Wrap)?;
-        check_lengths(&[item])?;
-        let nonce = wrap::draw_nonce(item.plaintext, item.other_data, &mut rand::rng());
-        let inputs = [KeyInput { header: Vec::new(), nonce }];
-        let work = CombinedTwice(Proven { inputs: &inputs, context });
-        // One key seals now. Its twin goes into the check, which opens the result with it.
-        let ([sealing_key, opening_key], report) =
-            self.work(key, &work).await.map_err(Failed::into_error)?;
-        // The request may have brought the new roster, and followed the name to another key.
-        self.0.require_believed(key).await?;
-        let mut ciphertext = item.plaintext.to_vec();
-        let tag = sealing_key.seal(item.other_data, &mut ciphertext);
-        Ok((Wrapped { nonce, ciphertext, tag }, WrapCheck { nonce, key: opening_key }, report))
-    }
-}
-
-/// A trial decryption of one result of [`Client::wrap_with_check`]. Its key is wiped on drop.
+/// A trial decryption of one result of [`Client::wrap_with_check`](crate::Client::wrap_with_check).
+/// Its key is wiped on drop.
 pub struct WrapCheck {
-    nonce: Nonce,
-    key: OneTimeKey,
+    pub(super) nonce: Nonce,
+    pub(super) key: OneTimeKey,
 }
 
 impl WrapCheck {
@@ -67,7 +33,7 @@ impl WrapCheck {
 }
 
 /// A request for one one-time key, whose partials are combined twice.
-struct CombinedTwice<'a>(Proven<'a>);
+pub(super) struct CombinedTwice<'a>(pub(super) Proven<'a>);
 
 impl Work for CombinedTwice<'_> {
     type Output = ([OneTimeKey; 2], Report);

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// The most keys of a list.
 const MAX_LISTED: u32 = 1_000_000;
 
-/// The cluster's health, lists of keys, and the key of a ciphertext.
+/// # Inspect the cluster and its keys
 impl Client {
     /// Returns the health of the nodes. It is a hint for monitoring: nothing in it is verified.
     ///
@@ -29,6 +29,15 @@ impl Client {
 
     /// Lists the keys that are granted to this client, by name. The list is a hint;
     /// [`Client::key`] verifies a key.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// for key in client.list_keys().await? {
+    ///     println!("{} ({})", key.name, key.purpose);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The same as for [`Client::cluster_status`].

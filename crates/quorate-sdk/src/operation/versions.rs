@@ -17,7 +17,7 @@ pub struct VersionStatus {
     pub is_fresh: bool,
 }
 
-/// The versions of signing keys.
+/// # Find the versions that sign and verify
 impl Client {
     /// Returns the version of a key that signs now. That is the newest, unless the key's versions
     /// are [published ahead](Demands::publish_ahead). For other purposes it is the newest.
@@ -35,6 +35,15 @@ impl Client {
 
     /// Returns the versions whose signatures verifiers should accept, ascending: all that are not
     /// retired, also one that does not sign yet. It never answers from pins alone.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+    /// for key in client.published_keys("release").await? {
+    ///     println!("version {}: {}", key.version(), key.verifying_key()?.to_jwk());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does not sign, otherwise as for [`Client::key_state`].
