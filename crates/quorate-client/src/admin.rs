@@ -1,4 +1,6 @@
-//! Drafts the orders of an operator. See [`quorate_operator::draft`].
+//! Drafts the orders of an operator.
+//!
+//! [`quorate_operator::draft`] has the introduction.
 
 pub use quorate_operator::{
     draft::{

@@ -1,4 +1,14 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Tasks
+//!
+//! | task | start at | defined in |
+//! | --- | --- | --- |
+//! | encrypt, decrypt, sign, derive and wrap | [`Client`] | `quorate_sdk` |
+//! | inspect a cluster | [`Operator`], [`operator`] | `quorate_operator::read` |
+//! | draft a change | [`admin::Admin`] | `quorate_operator::draft` |
+//! | review, sign and submit it | [`ordering::Ordering`], [`board::Inbox`] | `quorate_operator::submit` |
+//! | back up and recover keys | [`backup`], [`recovery`] | `quorate_operator` |
 
 pub mod admin;
 pub mod board;

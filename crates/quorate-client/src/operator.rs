@@ -1,4 +1,6 @@
-//! Inspects a cluster, and submits orders and rosters. See [`quorate_operator::read`].
+//! Inspects a cluster, and submits orders and rosters.
+//!
+//! [`quorate_operator::read`] has the introduction.
 
 pub use quorate_operator::{
     Beside, Operator, Via,

@@ -1,4 +1,6 @@
-//! Reviews, signs and submits with several operators. See [`quorate_operator::submit`].
+//! Reviews, signs and submits with several operators.
+//!
+//! [`quorate_operator::submit`] has the introduction.
 
 pub use quorate_operator::{
     read::feed,

@@ -37,7 +37,7 @@
 //! | end a fork | [`Admin::resolve_fork`], [`Admin::resolve_roster_fork`] |
 //! | follow a new roster | [`Admin::plan`], [`Admin::schedule_gaps`] |
 //! | find what needs attention | [`Admin::health`] |
-//! | sign with several operators | [`Admin::sign`], then [`ordering`](crate::submit) |
+//! | sign with several operators | [`Admin::sign`], then [`submit`](crate::submit) |
 //!
 //! Options are structs with public fields, which later releases may extend. Create one with its
 //! constructor or `default`, and then set fields.

@@ -1,6 +1,6 @@
 //! The one path of all that operators sign: orders, rules and freezes, backup orders and rosters.
 //!
-//! [`Papers`](crate::submit::pending::Papers) are any of these, with the signatures that they have so far.
+//! [`Papers`] are any of these, with the signatures that they have so far.
 //! A signer [reviews](Ordering::review) them and [signs](Ordering::sign) the review.
 //! [`Ordering::advance`] takes the next step, and its [`State`] says how far they have come.
 //! `docs/orders.md` has the picture.

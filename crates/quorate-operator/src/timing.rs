@@ -93,7 +93,8 @@ pub(crate) const VETO_PATIENCE: Duration = Duration::from_secs(1);
 pub(crate) const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The longest that a signer waits to learn who loses what. It outlasts the wait for a node that
-/// hangs, [`BOARD_TIMEOUT`] and [`COOLING_DETOUR`], so that one such node hides nothing.
+/// hangs, [`BOARD_TIMEOUT`](quorate_sdk::internal::BOARD_TIMEOUT) and [`COOLING_DETOUR`], so that one
+/// such node hides nothing.
 pub(crate) const CONSEQUENCE_LOOKUP: Duration = Duration::from_secs(8);
 
 /// The longest that a signer waits for the replay of logged requests.
