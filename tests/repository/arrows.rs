@@ -209,9 +209,15 @@ const TABLE: &[Row] = &[
     Row {
         crate_name: "quorate-cli",
         may: &["quorate-*", "age-plugin-quorate"],
-        never: &["quorate-tests"],
+        never: &["quorate-tests", "quorate-fixtures"],
     },
     Row { crate_name: "quorate-tests", may: &["quorate-*"], never: &[] },
+    // The pure crates' tests use it too.
+    Row {
+        crate_name: "quorate-fixtures",
+        may: &["quorate-types", "quorate-crypto"],
+        never: IMPURE,
+    },
     // Reads the other crates as text, so it waits for none of their builds.
     Row { crate_name: "quorate-api-guard", may: &[], never: &["quorate-*"] },
 ];

@@ -1,15 +1,12 @@
 use crate::*;
 use quorate_audit::{TreeHead, consistency_path, inclusion_path, leaf_hash, tree_root};
-use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_crypto::hash::Label;
+use quorate_fixtures::{Genesis, coordinator_entry, key, node_entry, operator_entry};
 use quorate_types::*;
 use std::ops::Range;
 
 const NOW: u64 = 1_760_000_000_000;
 const HOUR: u64 = 3_600_000;
-
-fn key(seed: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[seed; 32])
-}
 
 fn index(node: u8) -> NodeIndex {
     NodeIndex::new(node.into()).unwrap()
@@ -17,31 +14,15 @@ fn index(node: u8) -> NodeIndex {
 
 fn cluster() -> Cluster {
     let node = |n: u8| NodeEntry {
-        index: index(n),
-        name: format!("node-{n}").parse().unwrap(),
         endpoint: format!("node-{n}:1").parse().unwrap(),
-        provider: "Provider".parse().unwrap(),
-        location: "CH".parse().unwrap(),
-        home: "CH".parse().unwrap(),
-        identity: key(n).public(),
+        ..node_entry(n, "Provider", "CH")
     };
-    let coordinator = CoordinatorEntry {
-        name: "relay".parse().unwrap(),
-        endpoint: "relay:1".parse().unwrap(),
-        tls_key: key(20).public(),
-    };
-    let roster = Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [0; 32],
-        written_at: Millis(NOW),
-        nodes: (1..=3).map(node).collect(),
-        coordinators: vec![coordinator],
-        operators: vec![OperatorEntry { name: "ada".parse().unwrap(), key: key(30).public() }],
-        quorum: 1,
-    };
-    Cluster::from_genesis(&[SignedRoster(Signed::unsigned(roster.to_bytes()))]).unwrap()
+    Genesis::of((1..=3).map(node))
+        .nonce([0; 32])
+        .written_at(Millis(NOW))
+        .coordinators([coordinator_entry("relay", "relay:1", 20)])
+        .operators(1, [operator_entry("ada", 30)])
+        .cluster()
 }
 
 fn log(node: u8) -> NodeLog {

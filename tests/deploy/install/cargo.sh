@@ -18,7 +18,8 @@ git)
     cargo install --locked --root "$work" --git "file://$source" "$@" quorate-cli
     ;;
 crate)
-    cargo package --locked --no-verify --workspace --exclude quorate-tests --exclude quorate-api-guard \
+    cargo package --locked --no-verify --workspace \
+        --exclude quorate-tests --exclude quorate-api-guard --exclude quorate-fixtures \
         --manifest-path "$source/Cargo.toml" --target-dir "$work/target"
     # Each archive takes the place of its published crate.
     echo "[patch.crates-io]" >patch.toml

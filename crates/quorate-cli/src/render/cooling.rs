@@ -89,56 +89,22 @@ fn chain(rosters: &[SignedRoster], cluster: &Cluster) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_crypto::{IdentityKey, hash::Label};
-    use quorate_types::{
-        CoordinatorEntry, Hash, Millis, NodeEntry, NodeIndex, OperatorEntry, Signed,
-        roster::fingerprint,
-    };
+    use quorate_fixtures::{Genesis, node_entries, operator_entry, signed_cluster};
+    use quorate_types::{Hash, Signed};
 
-    fn key(n: u8) -> IdentityKey {
-        IdentityKey::from_seed(&[n; 32])
-    }
-
-    fn roster(version: u32, previous: Hash, operator: &str, seed: u8) -> Signed {
-        let node = |i: u8| NodeEntry {
-            index: NodeIndex::new(i.into()).unwrap(),
-            name: format!("node-{i}").parse().unwrap(),
-            endpoint: format!("127.0.0.1:740{i}").parse().unwrap(),
-            provider: "Alpenhost".parse().unwrap(),
-            location: "CH".parse().unwrap(),
-            home: "CH".parse().unwrap(),
-            identity: key(i).public(),
-        };
-        let roster = Roster {
-            cluster: "test".parse().unwrap(),
-            version,
-            previous,
-            nonce: [7; 32],
-            written_at: Millis(1_760_000_000_000),
-            nodes: (1..=3).map(node).collect(),
-            coordinators: vec![CoordinatorEntry {
-                name: "coordinator".parse().unwrap(),
-                endpoint: "127.0.0.1:7400".parse().unwrap(),
-                tls_key: key(120).public(),
-            }],
-            operators: vec![OperatorEntry {
-                name: operator.parse().unwrap(),
-                key: key(seed).public(),
-            }],
-            quorum: 1,
-        };
-        Signed::unsigned(roster.to_bytes())
+    fn roster(version: u32, previous: Hash, operator: &str, seed: u8) -> Roster {
+        let genesis = Genesis::of(node_entries(&[("Alpenhost", "CH"); 3]))
+            .operators(1, [operator_entry(operator, seed)]);
+        Roster { version, previous, ..genesis.roster() }
     }
 
     #[test]
     fn harmless_roster_hides_none_before_it() {
-        let mut genesis = roster(1, Hash::default(), "alice", 101);
-        let fingerprint = fingerprint(&genesis.body);
-        genesis.sign(&key(101), Label::SIG_ROSTER, &fingerprint);
-        let cluster = Cluster::from_genesis(&[SignedRoster(genesis)]).unwrap();
-        let takeover = SignedRoster(roster(2, cluster.roster_hash(), "mallory", 102));
-        let harmless =
-            SignedRoster(roster(3, roster_hash(&fingerprint, &takeover.0.body), "alice", 101));
+        let cluster = signed_cluster(&roster(1, Hash::default(), "alice", 101), &[101]);
+        let unsigned = |roster: Roster| SignedRoster(Signed::unsigned(roster.to_bytes()));
+        let takeover = unsigned(roster(2, cluster.roster_hash(), "mallory", 102));
+        let previous = roster_hash(cluster.fingerprint(), &takeover.0.body);
+        let harmless = unsigned(roster(3, previous, "alice", 101));
         let text = |rosters| content(&Announcement::Rosters(rosters), &cluster).join("\n");
         assert!(text(vec![takeover, harmless.clone()]).contains("mallory"));
         assert!(text(vec![harmless]).contains("cannot show: veto it"));

@@ -7,9 +7,8 @@ use quorate_client::{
         BoxFuture, Details, KeyStates, NodeSaid, Question, Records, Replies, Reply, Transport,
     },
 };
-use quorate_crypto::{
-    IdentityKey, SecretScalar, Threshold, hash::Label, sharing::Polynomial, tdh2::Divisor,
-};
+use quorate_crypto::{SecretScalar, Threshold, hash::Label, sharing::Polynomial, tdh2::Divisor};
+use quorate_fixtures::{Genesis, next_cluster, node_entries, operator_entry, signed_cluster};
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::*;
 use std::sync::{
@@ -17,12 +16,10 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
+pub(crate) use quorate_fixtures::key;
+
 pub(crate) const NOW: Millis = Millis(1_760_000_000_000);
 pub(crate) const CLIENT: u8 = 50;
-
-pub(crate) fn key(n: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[n; 32])
-}
 
 pub(crate) fn index(i: u16) -> NodeIndex {
     NodeIndex::new(i).unwrap()
@@ -91,53 +88,20 @@ pub(crate) fn fake_of(roster: &Roster) -> Arc<Fake> {
 
 pub(crate) fn genesis() -> Roster {
     let places = [("A", "DE"), ("B", "CH"), ("C", "NO"), ("D", "CA"), ("E", "JP")];
-    let node = |i: u16| NodeEntry {
-        index: index(i),
-        name: format!("node-{i}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:{}", 7400 + i).parse().unwrap(),
-        provider: places[usize::from(i - 1)].0.parse().unwrap(),
-        location: places[usize::from(i - 1)].1.parse().unwrap(),
-        home: places[usize::from(i - 1)].1.parse().unwrap(),
-        identity: key(i as u8).public(),
-    };
-    Roster {
-        cluster: "fake".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: NOW,
-        nodes: (1..=5).map(node).collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: key(120).public(),
-        }],
-        operators: vec![OperatorEntry {
-            name: "operator-1".parse().unwrap(),
-            key: key(101).public(),
-        }],
-        quorum: 1,
-    }
+    Genesis::of(node_entries(&places))
+        .named("fake")
+        .written_at(NOW)
+        .operators(1, [operator_entry("operator-1", 101)])
+        .roster()
 }
 
 pub(crate) fn cluster_of(roster: &Roster) -> Cluster {
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    let fingerprint = quorate_types::roster::fingerprint(&signed.body);
-    signed.sign(&key(101), Label::SIG_ROSTER, &fingerprint);
-    Cluster::verify(&fingerprint, &[SignedRoster(signed)]).unwrap()
+    signed_cluster(roster, &[101])
 }
 
 /// The next version of a cluster's roster: `change` and the operator's signature.
 pub(crate) fn extend(cluster: &Cluster, change: impl FnOnce(&mut Roster)) -> Cluster {
-    let mut roster = cluster.roster().clone();
-    roster.version += 1;
-    roster.previous = cluster.roster_hash();
-    change(&mut roster);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    signed.sign(&key(101), Label::SIG_ROSTER, cluster.fingerprint());
-    let mut chain = cluster.chain().to_vec();
-    chain.push(SignedRoster(signed));
-    Cluster::verify(cluster.fingerprint(), &chain).unwrap()
+    next_cluster(cluster, &[101], change)
 }
 
 /// An operator's order for a key with threshold `t`.

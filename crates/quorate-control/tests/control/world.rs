@@ -6,12 +6,13 @@ use quorate_control::{
     snapshot::{Part, Rules, Snapshot, Unknown},
 };
 use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_fixtures::{Genesis, node_entries};
 use quorate_recovery::{BackupOrder, Coverage, CustodianCard, Generation, Pause, Seed};
 use quorate_types::{
-    Action, Cluster, Committee, CoordinatorEntry, CreateKey, Disabled, Format, Grant, Grantee,
-    GroupMember, GroupName, Hash, Issuer, KeyGrant, KeyName, KeyVersion, Member, Millis, NodeEntry,
-    NodeIndex, Operation, OperatorEntry, Purpose, Required, RequiredClaim, Reshare, Rights, Roster,
-    RotateKey, SetAccess, SetGroup, SetKeyState, Signed, SignedRoster, Suite,
+    Action, Cluster, Committee, CoordinatorEntry, CreateKey, Disabled, Grant, Grantee, GroupMember,
+    GroupName, Issuer, KeyGrant, KeyName, KeyVersion, Member, Millis, NodeEntry, NodeIndex,
+    Operation, OperatorEntry, Purpose, Required, RequiredClaim, Reshare, Rights, RotateKey,
+    SetAccess, SetGroup, SetKeyState, Suite,
     mandate::{Mandate, Seat},
     paper,
 };
@@ -60,10 +61,7 @@ impl Rng {
 
 /// Returns a new cluster of five nodes and three operators, of which every part is known.
 pub(crate) fn empty() -> Snapshot {
-    static CLUSTER: LazyLock<Arc<Cluster>> = LazyLock::new(|| {
-        let genesis = SignedRoster(Signed::unsigned(roster().to_bytes()));
-        Arc::new(Cluster::from_genesis(&[genesis]).unwrap())
-    });
+    static CLUSTER: LazyLock<Arc<Cluster>> = LazyLock::new(|| Arc::new(genesis().cluster()));
     Snapshot {
         clients: Ok([].into()),
         groups: Ok([].into()),
@@ -393,18 +391,12 @@ pub(crate) fn approval(rng: &mut Rng, cluster: &Snapshot) -> approvals::Rule {
 }
 
 const PLACES: [&str; 5] = ["CH", "IS", "DE", "CA", "JP"];
-const PROVIDERS: [&str; 5] = ["Alpenhost", "Nordic", "Hanse", "Maple", "Sakura"];
 
-fn roster() -> Roster {
-    let nodes = (1..).zip(PLACES).zip(PROVIDERS).map(|((at, place), provider)| NodeEntry {
-        index: node(at),
-        name: format!("node-{at}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:740{at}").parse().unwrap(),
-        provider: provider.parse().unwrap(),
-        location: place.parse().unwrap(),
-        home: place.parse().unwrap(),
-        identity: public(at.into()),
-    });
+/// The keys are those of [`public`], which numbers them in their sorted order and not by seed.
+fn genesis() -> Genesis {
+    let nodes = node_entries(&quorate_fixtures::PLACES).into_iter();
+    let nodes =
+        nodes.map(|entry| NodeEntry { identity: public(entry.index.get().into()), ..entry });
     let coordinators = (1..=2).map(|at| CoordinatorEntry {
         name: format!("coordinator-{at}").parse().unwrap(),
         endpoint: format!("127.0.0.1:750{at}").parse().unwrap(),
@@ -414,15 +406,5 @@ fn roster() -> Roster {
         name: format!("operator-{at}").parse().unwrap(),
         key: public(10 + at),
     });
-    Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: NOW,
-        nodes: nodes.collect(),
-        coordinators: coordinators.collect(),
-        operators: operators.collect(),
-        quorum: 2,
-    }
+    Genesis::of(nodes).written_at(NOW).coordinators(coordinators).operators(2, operators)
 }

@@ -1,16 +1,14 @@
 //! A cluster of three nodes with fixed keys, and signed orders and records for it.
 
 use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_fixtures::{Genesis, node_entry, signed_cluster, signed_roster};
 use quorate_types::*;
+
+pub(crate) use quorate_fixtures::key;
 
 pub(crate) const CLIENT: u8 = 50;
 pub(crate) const OPERATOR: u8 = 101;
 pub(crate) const COORDINATOR: u8 = 120;
-
-/// Returns a fixed key. Node `i` has key `i`.
-pub(crate) fn key(seed: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[seed; 32])
-}
 
 pub(crate) fn node(index: u8) -> NodeIndex {
     NodeIndex::new(index.into()).unwrap()
@@ -19,37 +17,14 @@ pub(crate) fn node(index: u8) -> NodeIndex {
 /// Returns a cluster whose nodes are at these loopback ports.
 pub(crate) fn cluster(ports: [u16; 3]) -> Cluster {
     let nodes = (1..).zip(ports).map(|(index, port)| NodeEntry {
-        index: node(index),
-        name: format!("node-{index}").parse().unwrap(),
         endpoint: format!("127.0.0.1:{port}").parse().unwrap(),
-        provider: format!("provider-{index}").parse().unwrap(),
-        location: "CH".parse().unwrap(),
-        home: "CH".parse().unwrap(),
-        identity: key(index).public(),
+        ..node_entry(index, &format!("provider-{index}"), "CH")
     });
-    let roster = Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: Millis(1),
-        nodes: nodes.collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: key(COORDINATOR).public(),
-        }],
-        operators: vec![OperatorEntry { name: "op".parse().unwrap(), key: key(OPERATOR).public() }],
-        quorum: 1,
-    };
-    let fingerprint = roster::fingerprint(&roster.to_bytes());
-    Cluster::verify(&fingerprint, &[sign_roster(&roster, &fingerprint)]).unwrap()
+    signed_cluster(&Genesis::of(nodes).written_at(Millis(1)).roster(), &[OPERATOR])
 }
 
 pub(crate) fn sign_roster(roster: &Roster, fingerprint: &Fingerprint) -> SignedRoster {
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    signed.sign(&key(OPERATOR), Label::SIG_ROSTER, fingerprint);
-    SignedRoster(signed)
+    signed_roster(roster, fingerprint, &[OPERATOR])
 }
 
 pub(crate) fn order(cluster: &Cluster, action: Action) -> Order {

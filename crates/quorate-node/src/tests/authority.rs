@@ -17,7 +17,7 @@ use quorate_ceremony::{
     fault::AWAITS_POLICY,
     message::{ReceiveRequest, RetireRequest},
 };
-use quorate_crypto::hash::Label;
+use quorate_fixtures::signed_roster;
 use quorate_rpc::{
     FaultKind,
     v1::{PutSealRequest, VouchRequest, step_result::Outcome},
@@ -45,10 +45,7 @@ pub(super) fn change_roster(
     change(&mut roster);
     let seal = sealed.map(|entries| Seal::new(&entries.iter().copied().collect()).unwrap());
     roster.nonce = seal.as_ref().map_or(roster.nonce, Seal::nonce);
-    let mut signed = SignedRoster(Signed::unsigned(roster.to_bytes()));
-    for operator in [101, 102] {
-        signed.0.sign(&key(operator), Label::SIG_ROSTER, world.cluster.fingerprint());
-    }
+    let signed = signed_roster(&roster, world.cluster.fingerprint(), &[101, 102]);
     world.cluster = world.cluster.extended(std::slice::from_ref(&signed)).unwrap().unwrap();
     for node in &world.nodes {
         rosters::put(&node.core.orders, &[signed.to_bytes()]).unwrap();

@@ -15,6 +15,7 @@ use quorate_board::{
     sheet::MAX_PER_SIGNER,
 };
 use quorate_crypto::hash::Label;
+use quorate_fixtures::signed_roster;
 use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
 use quorate_types::*;
 
@@ -65,12 +66,9 @@ pub(super) fn replace_operators(world: &World) {
     let mut roster = world.cluster.roster().clone();
     (roster.version, roster.previous) = (2, world.cluster.roster_hash());
     (roster.operators[0].key, roster.operators[1].key) = (public(111), public(112));
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    for n in [101, 102, 103, 111, 112] {
-        signed.sign(&key(n), Label::SIG_ROSTER, world.cluster.fingerprint());
-    }
+    let signed = signed_roster(&roster, world.cluster.fingerprint(), &[101, 102, 103, 111, 112]);
     for node in &world.nodes {
-        rosters::put(&node.core.orders, &[SignedRoster(signed.clone()).to_bytes()]).unwrap();
+        rosters::put(&node.core.orders, &[signed.to_bytes()]).unwrap();
     }
 }
 

@@ -30,7 +30,7 @@ use quorate_board::{
     sheet::MAX_PER_SIGNER,
 };
 use quorate_ceremony::{Conductor, Pace};
-use quorate_crypto::hash::Label;
+use quorate_fixtures::signed_roster;
 use quorate_recovery::{Paper, SignedDecree, identifier};
 use quorate_rpc::{Fault, v1::step_result::Outcome};
 use quorate_types::{authority::Holds, *};
@@ -120,12 +120,9 @@ fn roster_with(world: &World, change: impl FnOnce(&mut Roster)) -> (Vec<SignedRo
     let mut roster = world.cluster.roster().clone();
     (roster.version, roster.previous) = (2, world.cluster.roster_hash());
     change(&mut roster);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    THIEVES
-        .iter()
-        .for_each(|n| signed.sign(&key(*n), Label::SIG_ROSTER, world.cluster.fingerprint()));
-    let hash = roster::roster_hash(world.cluster.fingerprint(), &signed.body);
-    (vec![SignedRoster(signed)], hash)
+    let signed = signed_roster(&roster, world.cluster.fingerprint(), &THIEVES);
+    let hash = roster::roster_hash(world.cluster.fingerprint(), &signed.0.body);
+    (vec![signed], hash)
 }
 
 fn put_roster(world: &World, i: usize, chain: &[SignedRoster]) -> Result<u32, Fault> {

@@ -8,7 +8,8 @@ use crate::{
     views,
 };
 use quorate_ceremony::{Descent, StepKind, fault::EXPORTING};
-use quorate_crypto::{RecipientKey, SecretScalar, hash::Label, sharing};
+use quorate_crypto::{RecipientKey, SecretScalar, sharing};
+use quorate_fixtures::next_cluster;
 use quorate_rpc::{Fault, FaultKind, v1::step_result::Outcome as Answered};
 use quorate_store::{Store, Tree};
 use quorate_types::*;
@@ -357,15 +358,10 @@ fn destroyed_key_is_not_exported() {
 
 /// Node 1 joined under roster 2, which operator 101 has left.
 fn newcomer(world: &World) -> TestNode {
-    let mut roster = world.cluster.roster().clone();
-    (roster.version, roster.previous) = (2, world.cluster.roster_hash());
-    roster.nodes[0].identity = public(9);
-    roster.operators[0].key = public(110);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    for n in [101, 102] {
-        signed.sign(&key(n), Label::SIG_ROSTER, world.cluster.fingerprint());
-    }
-    let longer = world.cluster.extended(&[SignedRoster(signed)]).unwrap().unwrap();
+    let longer = next_cluster(&world.cluster, &[101, 102], |roster| {
+        roster.nodes[0].identity = public(9);
+        roster.operators[0].key = public(110);
+    });
     world.join(&longer, 9)
 }
 

@@ -15,13 +15,14 @@ use crate::{
 };
 use quorate_ceremony::{Conductor, Descent, Failure, Outcome, Pace, Ticket};
 use quorate_crypto::{
-    EncodedPoint, IdentityKey, PublicKey, SecretScalar,
+    EncodedPoint, IdentityKey, SecretScalar,
     answer::{OpeningSession, ReplyKey},
     frost::{KeyShare, NoncePair, SignError, SigningSet},
     hash::Label,
     merkle::merkle_root,
     tdh2::{self, Binding},
 };
+use quorate_fixtures::{Genesis, PLACES, node_entries, operator_entry, signed_cluster};
 use quorate_rpc::{Fault, v1::step_result::Outcome as Answered};
 use quorate_store::{Batch, MemStore, Record, SledStore, Space, Store, StoreError, Tree};
 use quorate_types::*;
@@ -37,17 +38,11 @@ use std::{
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
+// Nodes have the seeds 1 to 3, clients 50 on, operators 101 to 103, the coordinator 120.
+pub(crate) use quorate_fixtures::{key, public};
+
 pub(crate) const START: u64 = 1_760_000_000_000;
 pub(crate) const KEY: &str = "payroll";
-
-/// The `n`th key: nodes 1 to 3, clients 50 on, operators 101 to 103, coordinator 120.
-pub(crate) fn key(n: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[n; 32])
-}
-
-pub(crate) fn public(n: u8) -> PublicKey {
-    key(n).public()
-}
 
 /// A clock that moves only when a test moves it.
 pub(crate) struct TestClock(AtomicU64, AtomicU64);
@@ -241,42 +236,15 @@ pub(crate) fn vouch<'a>(
 }
 
 pub(crate) fn roster() -> Roster {
-    let places = [("Alpenhost", "CH"), ("Nordic", "IS"), ("Hanse", "DE")];
-    let node = |i: u16| NodeEntry {
-        index: NodeIndex::new(i).unwrap(),
-        name: format!("node-{i}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:{}", 7400 + i).parse().unwrap(),
-        provider: places[usize::from(i) - 1].0.parse().unwrap(),
-        location: places[usize::from(i) - 1].1.parse().unwrap(),
-        home: places[usize::from(i) - 1].1.parse().unwrap(),
-        identity: public(i as u8),
-    };
-    let operator =
-        |i: u8| OperatorEntry { name: format!("op-{i}").parse().unwrap(), key: public(100 + i) };
-    Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: Millis(START),
-        nodes: (1..=3).map(node).collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: public(120),
-        }],
-        operators: (1..=3).map(operator).collect(),
-        quorum: 2,
-    }
+    let operators = (1..=3).map(|i| operator_entry(&format!("op-{i}"), 100 + i));
+    Genesis::of(node_entries(&PLACES[..3]))
+        .written_at(Millis(START))
+        .operators(2, operators)
+        .roster()
 }
 
 pub(crate) fn cluster() -> Cluster {
-    let mut signed = Signed::unsigned(roster().to_bytes());
-    let fingerprint = quorate_types::roster::fingerprint(&signed.body);
-    for n in [101, 102] {
-        signed.sign(&key(n), Label::SIG_ROSTER, &fingerprint);
-    }
-    Cluster::verify(&fingerprint, &[SignedRoster(signed)]).unwrap()
+    signed_cluster(&roster(), &[101, 102])
 }
 
 pub(crate) const LIMITS: CoreLimits = CoreLimits {

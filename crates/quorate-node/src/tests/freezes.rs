@@ -12,7 +12,7 @@ use quorate_board::{
     renewal,
     sequel::Sequel,
 };
-use quorate_crypto::hash::Label;
+use quorate_fixtures::signed_roster;
 use quorate_types::*;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
@@ -180,10 +180,8 @@ fn halt_covers_its_node_and_a_declared_renewal() {
     let mut next = world.cluster.roster().clone();
     (next.version, next.previous) = (2, world.cluster.roster_hash());
     next.nodes[2].identity = public(13);
-    let (mut signed, fingerprint) =
-        (Signed::unsigned(next.to_bytes()), world.cluster.fingerprint());
-    [101, 102].iter().for_each(|n| signed.sign(&key(*n), Label::SIG_ROSTER, fingerprint));
-    rosters::put(&core.orders, &[SignedRoster(signed).to_bytes()]).unwrap();
+    let signed = signed_roster(&next, world.cluster.fingerprint(), &[101, 102]);
+    rosters::put(&core.orders, &[signed.to_bytes()]).unwrap();
     assert!(!is_halted(&renewed), "a replacement is another machine");
 
     let cluster = core.local.cluster();

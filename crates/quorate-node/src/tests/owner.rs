@@ -16,7 +16,8 @@ use crate::{
 };
 use quorate_board::{Notice, Posting, cooling::Rule as Wait, freeze::Target, owner::Rule};
 use quorate_ceremony::{Conductor, Descent, Outcome, Pace, StepKind, Ticket};
-use quorate_crypto::{answer::ReplyKey, hash::Label};
+use quorate_crypto::answer::ReplyKey;
+use quorate_fixtures::{node_entry, signed_cluster, signed_roster};
 use quorate_types::*;
 use std::sync::Arc;
 
@@ -27,15 +28,7 @@ const OUTSIDE: [usize; 3] = [3, 4, 5];
 
 fn entry(n: u8) -> NodeEntry {
     let land = ["AT", "AT", "AT", "CH", "IS", "DE", "CA"][usize::from(n) - 1];
-    NodeEntry {
-        index: NodeIndex::new(n.into()).unwrap(),
-        name: format!("node-{n}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:{}", 7400 + u16::from(n)).parse().unwrap(),
-        provider: format!("Host {land}").parse().unwrap(),
-        location: land.parse().unwrap(),
-        home: land.parse().unwrap(),
-        identity: public(n),
-    }
+    node_entry(n, &format!("Host {land}"), land)
 }
 
 fn committee(nodes: &[u8], threshold: u16) -> Committee {
@@ -45,8 +38,7 @@ fn committee(nodes: &[u8], threshold: u16) -> Committee {
 
 fn six_nodes() -> World {
     let roster = Roster { nodes: ALL.map(entry).into(), ..roster() };
-    let genesis = SignedRoster(Signed::unsigned(roster.to_bytes()));
-    let (cluster, clock) = (Cluster::from_genesis(&[genesis]).unwrap(), Arc::new(TestClock::new()));
+    let (cluster, clock) = (signed_cluster(&roster, &[]), Arc::new(TestClock::new()));
     let nodes = ALL.map(|n| start_as(key(n), &cluster, &clock, Arc::default(), LIMITS)).into();
     let reply = ReplyKey::generate(&mut rand::rng());
     let world = World { cluster, clock, nodes, reply, record: None };
@@ -211,10 +203,9 @@ fn roster_keeps_outside_nodes_below_the_threshold() {
         let mut roster = world.cluster.roster().clone();
         (roster.version, roster.previous) = (2, world.cluster.roster_hash());
         change(&mut roster);
-        let (mut signed, fingerprint) =
-            (Signed::unsigned(roster.to_bytes()), world.cluster.fingerprint());
-        OPERATORS.iter().for_each(|n| signed.sign(&key(*n), Label::SIG_ROSTER, fingerprint));
-        (roster::roster_hash(fingerprint, &signed.body), [SignedRoster(signed).to_bytes()])
+        let fingerprint = world.cluster.fingerprint();
+        let signed = signed_roster(&roster, fingerprint, &OPERATORS);
+        (roster::roster_hash(fingerprint, &signed.0.body), [signed.to_bytes()])
     };
     let put = |i: usize, chain: &[Vec<u8>]| rosters::put(&world.nodes[i].core.orders, chain);
     let (hash, seventh) = next(&|roster| roster.nodes.push(entry(7)));

@@ -9,7 +9,7 @@ use crate::{
     views,
 };
 use quorate_ceremony::{PrepareRequest, StepKind, SurveyRequest, fault};
-use quorate_crypto::hash::Label;
+use quorate_fixtures::next_roster;
 use quorate_rpc::{FaultKind, v1::step_result::Outcome};
 use quorate_store::Store;
 use quorate_types::*;
@@ -407,15 +407,8 @@ fn new_identity_at_an_index_starts_clean() {
     let world = World::with_key();
     assert!(answers(&world, 0));
     show(&world, 0, &world.nodes[0]);
-    let mut roster = world.cluster.roster().clone();
-    roster.version += 1;
-    roster.previous = world.cluster.roster_hash();
-    roster.nodes[0].identity = public(9);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    for n in [101, 102] {
-        signed.sign(&key(n), Label::SIG_ROSTER, world.cluster.fingerprint());
-    }
-    let longer = SignedRoster(signed);
+    let longer =
+        next_roster(&world.cluster, &[101, 102], |roster| roster.nodes[0].identity = public(9));
     for node in &world.nodes {
         rosters::put(&node.core.orders, &[longer.to_bytes()]).unwrap();
     }

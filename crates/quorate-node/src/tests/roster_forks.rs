@@ -6,22 +6,14 @@ use crate::{
     orders::{self, Applied, chains, rosters},
     records::{self, ClientStatus},
 };
-use quorate_crypto::hash::Label;
+use quorate_fixtures::{next_roster, operator_entry};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::*;
 use std::{slice::from_ref, sync::atomic::Ordering};
 
 /// The next roster of a chain.
 fn next(cluster: &Cluster, change: impl FnOnce(&mut Roster)) -> SignedRoster {
-    let mut roster = cluster.roster().clone();
-    roster.version += 1;
-    roster.previous = cluster.roster_hash();
-    change(&mut roster);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    for n in [101, 102] {
-        signed.sign(&key(n), Label::SIG_ROSTER, cluster.fingerprint());
-    }
-    SignedRoster(signed)
+    next_roster(cluster, &[101, 102], change)
 }
 
 fn longer(cluster: &Cluster, next: &SignedRoster) -> Cluster {
@@ -168,10 +160,7 @@ fn former_operators_revoke_nobody() {
     let revoke = world.order(Action::RevokeClient { client: public(50) }, Hash::default());
     let revoke = world.signed(revoke, &[101, 102]).to_bytes();
     let others = next(&world.cluster, |roster| {
-        let operator = |i: u8| OperatorEntry {
-            name: format!("new-{i}").parse().unwrap(),
-            key: public(110 + i),
-        };
+        let operator = |i: u8| operator_entry(&format!("new-{i}"), 110 + i);
         roster.operators = (1..=3).map(operator).collect();
     });
     rosters::put(&core.orders, &[others.to_bytes()]).unwrap();

@@ -6,23 +6,10 @@ use crate::{
     orders::{self, Applied, rosters},
 };
 use quorate_ceremony::StepKind;
-use quorate_crypto::hash::Label;
+use quorate_fixtures::next_roster;
 use quorate_rpc::{FaultKind, v1::step_result::Outcome};
 use quorate_types::*;
 use std::slice::from_ref;
-
-/// The world's chain with one more roster.
-fn next(cluster: &Cluster, signers: &[u8], change: impl FnOnce(&mut Roster)) -> SignedRoster {
-    let mut roster = cluster.roster().clone();
-    roster.version += 1;
-    roster.previous = cluster.roster_hash();
-    change(&mut roster);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    for n in signers {
-        signed.sign(&key(*n), Label::SIG_ROSTER, cluster.fingerprint());
-    }
-    SignedRoster(signed)
-}
 
 /// The first node gets another identity.
 fn replaced(roster: &mut Roster) {
@@ -36,9 +23,9 @@ fn moved(roster: &mut Roster) {
 #[test]
 fn longer_chain_survives_restart_with_an_old_file() {
     let mut world = World::empty();
-    let second = next(&world.cluster, &[101, 102], moved);
+    let second = next_roster(&world.cluster, &[101, 102], moved);
     let longer = world.cluster.extended(from_ref(&second)).unwrap().unwrap();
-    let third = next(&longer, &[102, 103], |r| r.nodes[1].name = "other".parse().unwrap());
+    let third = next_roster(&longer, &[102, 103], |r| r.nodes[1].name = "other".parse().unwrap());
     let (second, third) = (second.to_bytes(), third.to_bytes());
     let core = |world: &World| std::sync::Arc::clone(&world.nodes[0].core);
     // A gap is refused; the whole chain or what follows is taken, again or for the first time.
@@ -62,10 +49,10 @@ fn undersigned_or_diverging_roster_chain_is_refused() {
     let world = World::empty();
     let core = &world.nodes[0].core;
     let put = |roster: &SignedRoster| rosters::put(&core.orders, &[roster.to_bytes()]);
-    let few = put(&next(&world.cluster, &[101], moved)).unwrap_err();
+    let few = put(&next_roster(&world.cluster, &[101], moved)).unwrap_err();
     assert!(few.message.contains("1 of 2 operators signed"), "{few}");
-    assert_eq!(put(&next(&world.cluster, &[101, 102], moved)).unwrap(), 2);
-    let beside = put(&next(&world.cluster, &[102, 103], replaced)).unwrap_err();
+    assert_eq!(put(&next_roster(&world.cluster, &[101, 102], moved)).unwrap(), 2);
+    let beside = put(&next_roster(&world.cluster, &[102, 103], replaced)).unwrap_err();
     assert!(beside.message.contains("another roster is known in this version"), "{beside}");
     assert_eq!(core.local.cluster().roster().version, 2);
     assert!(!core.local.removed());
@@ -78,7 +65,7 @@ fn replaced_node_stops_using_its_share() {
     let core = &world.nodes[0].core;
     assert!(world.bring(0, &world.ask()).is_ok());
     let uses = world.nodes[0].uses();
-    let roster = next(&world.cluster, &[101, 102], replaced).to_bytes();
+    let roster = next_roster(&world.cluster, &[101, 102], replaced).to_bytes();
     rosters::put(&core.orders, &[roster]).unwrap();
     assert_eq!(core.state(), "removed");
     let fault = world.bring(0, &world.ask()).unwrap_err();
@@ -106,9 +93,9 @@ fn only_new_nodes_accept_orders_of_earlier_rosters() {
     let revoke = world.order(Action::RevokeClient { client: public(51) }, Hash::default());
     let revoke = world.signed(revoke, &[101, 102]);
     // Of the first node's place another identity takes possession, and the other way round.
-    let second = next(&world.cluster, &[101, 102], replaced);
+    let second = next_roster(&world.cluster, &[101, 102], replaced);
     let longer = world.cluster.extended(from_ref(&second)).unwrap().unwrap();
-    let back = next(&longer, &[101, 102], |_| {});
+    let back = next_roster(&longer, &[101, 102], |_| {});
     for node in &world.nodes[1..] {
         rosters::put(&node.core.orders, &[second.to_bytes(), back.to_bytes()]).unwrap();
         let fault = orders::submit(&node.core.orders, &order.to_bytes()).unwrap_err();

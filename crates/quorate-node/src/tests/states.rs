@@ -9,7 +9,7 @@ use crate::{
     views,
 };
 use quorate_ceremony::{Conductor, Descent, Pace, PrepareRequest, StepKind, fault};
-use quorate_crypto::hash::Label;
+use quorate_fixtures::next_cluster;
 use quorate_rpc::{
     Fault, FaultKind,
     v1::{ListKeysRequest, step_result::Outcome},
@@ -225,15 +225,10 @@ fn former_operators_cannot_set_a_key_state() {
         world.signed(order, &[102, 103])
     };
     // The first node has another identity from now on, and one of the operators is another.
-    let mut roster = world.cluster.roster().clone();
-    (roster.version, roster.previous) = (2, world.cluster.roster_hash());
-    roster.nodes[0].identity = public(9);
-    roster.operators[0].key = public(110);
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    for n in [101, 102] {
-        signed.sign(&key(n), Label::SIG_ROSTER, world.cluster.fingerprint());
-    }
-    let longer = world.cluster.extended(&[SignedRoster(signed)]).unwrap().unwrap();
+    let longer = next_cluster(&world.cluster, &[101, 102], |roster| {
+        roster.nodes[0].identity = public(9);
+        roster.operators[0].key = public(110);
+    });
     let joined = world.join(&longer, 9);
     let submit = |order: &SignedOrder| orders::submit(&joined.core.orders, &order.to_bytes());
     world.bring_to(&joined, &world.record().order);

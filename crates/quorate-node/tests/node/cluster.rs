@@ -2,12 +2,13 @@
 
 use quorate_ceremony::{Conductor, Failure, Outcome, Pace, StepKind};
 use quorate_crypto::{
-    EncodedPoint, IdentityKey, ShareIndex,
+    EncodedPoint, ShareIndex,
     answer::{OpeningSession, ReplyKey},
     hash::Label,
     merkle::merkle_root,
     tdh2::{self, Binding},
 };
+use quorate_fixtures::{Genesis, PLACES, signed_cluster};
 use quorate_node::{Config, Evaluator, Honest, InitOptions, Node, NodeHandle, StartError, init};
 use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, bounded,
@@ -25,12 +26,10 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-pub(crate) const KEY: &str = "payroll";
+// The coordinator has the seed 120, the operator 101, the client 50.
+pub(crate) use quorate_fixtures::key;
 
-/// The coordinator has key 120, the operator 101, the client 50.
-pub(crate) fn key(n: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[n; 32])
-}
+pub(crate) const KEY: &str = "payroll";
 
 pub(crate) fn now() -> Millis {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -146,8 +145,7 @@ pub(crate) async fn acquaint<'a>(node: &NodeHandle, others: impl Iterator<Item =
 }
 
 fn lay(dir: &Path, i: u16) -> NodeCard {
-    let places = [("Alpenhost", "CH"), ("Nordic", "IS"), ("Hanse", "DE")];
-    let (provider, country) = places[usize::from(i) - 1];
+    let (provider, country) = PLACES[usize::from(i) - 1];
     let country: Jurisdiction = country.parse().unwrap();
     let options = InitOptions {
         index: NodeIndex::new(i).unwrap(),
@@ -167,25 +165,8 @@ fn lay(dir: &Path, i: u16) -> NodeCard {
 }
 
 fn found(cards: &[NodeCard]) -> Cluster {
-    let roster = Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: now(),
-        nodes: cards.iter().map(|c| c.entry.clone()).collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: key(120).public(),
-        }],
-        operators: vec![OperatorEntry { name: "op".parse().unwrap(), key: key(101).public() }],
-        quorum: 1,
-    };
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    let fingerprint = quorate_types::roster::fingerprint(&signed.body);
-    signed.sign(&key(101), Label::SIG_ROSTER, &fingerprint);
-    Cluster::verify(&fingerprint, &[SignedRoster(signed)]).unwrap()
+    let genesis = Genesis::of(cards.iter().map(|card| card.entry.clone())).written_at(now());
+    signed_cluster(&genesis.roster(), &[101])
 }
 
 /// A connection to a node as somebody.

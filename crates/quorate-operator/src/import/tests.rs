@@ -2,53 +2,20 @@
 
 use super::*;
 use quorate_crypto::{
-    PublicKey,
     dealing::{Dealing, VerifiedDealing},
     hash::Label,
 };
+use quorate_fixtures::{Genesis, key, node_entry, public, signed_cluster};
 use quorate_types::*;
-
-fn key(n: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[n; 32])
-}
-
-fn public(n: u8) -> PublicKey {
-    key(n).public()
-}
 
 fn index(i: u16) -> NodeIndex {
     NodeIndex::new(i).unwrap()
 }
 
 fn cluster() -> Cluster {
-    let node = |i: u16| NodeEntry {
-        index: index(i),
-        name: format!("node-{i}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:{}", 7400 + i).parse().unwrap(),
-        provider: format!("provider-{i}").parse().unwrap(),
-        location: ["CH", "IS", "DE", "CA"][usize::from(i) - 1].parse().unwrap(),
-        home: ["CH", "IS", "DE", "CA"][usize::from(i) - 1].parse().unwrap(),
-        identity: public(i as u8),
-    };
-    let roster = Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: Millis(1),
-        nodes: (1..=4).map(node).collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: public(120),
-        }],
-        operators: vec![OperatorEntry { name: "op".parse().unwrap(), key: public(101) }],
-        quorum: 1,
-    };
-    let mut signed = Signed::unsigned(roster.to_bytes());
-    let fingerprint = quorate_types::roster::fingerprint(&signed.body);
-    signed.sign(&key(101), Label::SIG_ROSTER, &fingerprint);
-    Cluster::verify(&fingerprint, &[SignedRoster(signed)]).unwrap()
+    let node = |(i, country)| node_entry(i, &format!("provider-{i}"), country);
+    let nodes = (1..).zip(["CH", "IS", "DE", "CA"]).map(node);
+    signed_cluster(&Genesis::of(nodes).written_at(Millis(1)).roster(), &[101])
 }
 
 /// A key for 2 of nodes 1 to 3. Node 4 is no member, and the owner has key 50.

@@ -95,31 +95,21 @@ pub(crate) fn node_names<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_crypto::IdentityKey;
+    use quorate_fixtures::{Genesis, coordinator_entry, operator_entry};
     use quorate_sdk::{KeySummary, Severity};
-    use quorate_types::{CoordinatorEntry, Endpoint, Hash, Millis, OperatorEntry, PartyName};
+    use quorate_types::{Millis, PartyName};
 
     fn roster(coordinators: u8, operators: u8, quorum: u16) -> Roster {
-        let key = |n: u8| IdentityKey::from_seed(&[n; 32]).public();
-        let name = |kind: &str, n: u8| PartyName::new(format!("{kind}-{n}")).unwrap();
-        let coordinator = |n| CoordinatorEntry {
-            name: name("coordinator", n),
-            endpoint: Endpoint::new(format!("127.0.0.1:{}", 7000 + u16::from(n))).unwrap(),
-            tls_key: key(n),
-        };
-        Roster {
-            cluster: PartyName::new("c").unwrap(),
-            version: 1,
-            previous: Hash::default(),
-            nonce: [0; 32],
-            written_at: Millis(0),
-            nodes: Vec::new(),
-            coordinators: (1..=coordinators).map(coordinator).collect(),
-            operators: (1..=operators)
-                .map(|n| OperatorEntry { name: name("operator", n), key: key(100 + n) })
-                .collect(),
-            quorum,
-        }
+        let coordinator =
+            |n| coordinator_entry(&format!("coordinator-{n}"), &format!("127.0.0.1:70{n:02}"), n);
+        let operator = |n| operator_entry(&format!("operator-{n}"), 100 + n);
+        Genesis::of([])
+            .named("c")
+            .nonce([0; 32])
+            .written_at(Millis(0))
+            .coordinators((1..=coordinators).map(coordinator))
+            .operators(quorum, (1..=operators).map(operator))
+            .roster()
     }
 
     fn key(name: &str, threshold: u32, serving: u32) -> ListedKey {

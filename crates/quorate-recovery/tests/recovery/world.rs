@@ -10,6 +10,7 @@ use quorate_crypto::{
     sharing::Polynomial,
     subsets::{self, SeatSecret, dealing::Contributions},
 };
+use quorate_fixtures::{Genesis, node_entry, operator_entry};
 use quorate_recovery::*;
 use quorate_types::{
     authority::{Effect, Holds, Lineage, Seal},
@@ -18,6 +19,9 @@ use quorate_types::{
 };
 use rand_core::{TryCryptoRng, TryRng};
 use std::{collections::BTreeMap, convert::Infallible, sync::LazyLock};
+
+// Node `i` has the seed `10 × (roster version − 1) + i`. Operators have 101 to 106.
+pub(crate) use quorate_fixtures::key;
 
 /// The time of the first roster.
 pub(crate) const START: Millis = Millis(1_760_000_000_000);
@@ -50,11 +54,6 @@ impl TryRng for Constant {
 }
 
 impl TryCryptoRng for Constant {}
-
-/// Node `i` has key `10 × (roster version − 1) + i`. Operators have 101 to 106.
-pub(crate) fn key(number: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[number; 32])
-}
 
 pub(crate) fn key_of(public: &PublicKey) -> IdentityKey {
     static NUMBERS: LazyLock<BTreeMap<PublicKey, u8>> =
@@ -90,23 +89,15 @@ pub(crate) fn berth(node: u8, identity: u8) -> SignedBerth {
 }
 
 pub(crate) fn operators(first: u8) -> Vec<OperatorEntry> {
-    let entry = |number| OperatorEntry {
-        name: format!("operator-{number}").parse().unwrap(),
-        key: key(number).public(),
-    };
+    let entry = |number| operator_entry(&format!("operator-{number}"), number);
     (first..first + 3).map(entry).collect()
 }
 
 pub(crate) fn entry(node: u8, identity: u8) -> NodeEntry {
     let place = PLACES[usize::from(node - 1)];
     NodeEntry {
-        index: index(node),
-        name: format!("node-{node}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:740{node}").parse().unwrap(),
-        provider: format!("Host{node}").parse().unwrap(),
-        location: place.parse().unwrap(),
-        home: place.parse().unwrap(),
         identity: key(identity).public(),
+        ..node_entry(node, &format!("Host{node}"), place)
     }
 }
 
@@ -237,26 +228,14 @@ impl World {
     }
 
     pub(crate) fn named(cluster: &str) -> Self {
-        let coordinator = CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: key(120).public(),
-        };
-        let genesis = Roster {
-            cluster: cluster.parse().unwrap(),
-            version: 1,
-            previous: Hash::default(),
-            nonce: authority::seal::founding_nonce([7; 32]),
-            written_at: START,
-            nodes: (1..=5).map(|node| entry(node, node)).collect(),
-            coordinators: vec![coordinator],
-            operators: operators(101),
-            quorum: 2,
-        };
-        let chain = vec![SignedRoster(Signed::unsigned(genesis.to_bytes()))];
-        let cluster = Cluster::from_genesis(&chain).unwrap();
+        let cluster = Genesis::of((1..=5).map(|node| entry(node, node)))
+            .named(cluster)
+            .nonce(authority::seal::founding_nonce([7; 32]))
+            .written_at(START)
+            .operators(2, operators(101))
+            .cluster();
         let mut files = Remains::default();
-        files.add(&RosterChain(chain));
+        files.add(&RosterChain(cluster.chain().to_vec()));
         Self { cluster, files, clock: START }
     }
 

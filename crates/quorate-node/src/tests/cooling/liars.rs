@@ -2,26 +2,16 @@
 
 use super::*;
 use crate::authority::{admission, answers};
+use quorate_fixtures::{node_entry, signed_cluster};
 use quorate_types::authority::{About, Acknowledgement, Query, query::Committees};
 
 /// Four nodes under a rule. The first three hold the key with a threshold of three, and the last three
 /// the thieves' key `own`.
 fn four_nodes() -> World {
     let mut four = roster();
-    four.nodes.push(NodeEntry {
-        index: NodeIndex::new(4).unwrap(),
-        name: "node-4".parse().unwrap(),
-        endpoint: "127.0.0.1:7404".parse().unwrap(),
-        provider: "Tejo".parse().unwrap(),
-        location: "PT".parse().unwrap(),
-        home: "PT".parse().unwrap(),
-        identity: public(4),
-    });
-    let mut signed = Signed::unsigned(four.to_bytes());
-    let fingerprint = quorate_types::roster::fingerprint(&signed.body);
-    THIEVES.iter().for_each(|n| signed.sign(&key(*n), Label::SIG_ROSTER, &fingerprint));
+    four.nodes.push(node_entry(4, "Tejo", "PT"));
     let mut world = World::empty();
-    world.cluster = Cluster::verify(&fingerprint, &[SignedRoster(signed)]).unwrap();
+    world.cluster = signed_cluster(&four, &THIEVES);
     world.nodes = (1..=4).map(|n| world.join(&world.cluster, n)).collect();
     (0..4).for_each(|i| world.acquaint(i));
     let payroll = world.create_for(3, KEY, 1, Hash::default());

@@ -3,7 +3,9 @@
 use super::Backups;
 use crate::read::findings::facts;
 use quorate_control::{findings::nodes::missed_recovery, snapshot::Snapshot};
-use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_fixtures::{
+    Genesis, coordinator_entry, key as identity, next_cluster, node_entry, operator_entry,
+};
 use quorate_quorum::holders::Obstacles;
 use quorate_recovery::{
     Authored, BackupOrder, Coverage, Decree, Decreed, Finding, Generation, Note, Register, Seed,
@@ -12,9 +14,8 @@ use quorate_recovery::{
 use quorate_rpc::FaultKind;
 use quorate_sdk::{KeySummary, ListedKey, Severity, internal::BackupStatus};
 use quorate_types::{
-    Cluster, Committee, CoordinatorEntry, Endpoint, Format, Hash, Jurisdiction, KeyName, Member,
-    Millis, NodeEntry, NodeIndex, OperatorEntry, PartyName, ProviderName, Roster, Signed,
-    SignedRoster,
+    Cluster, Committee, Hash, Jurisdiction, KeyName, Member, Millis, NodeEntry, NodeIndex,
+    PartyName, Roster,
 };
 use serde_json::json;
 
@@ -33,32 +34,18 @@ struct Scene {
 
 impl Scene {
     fn new() -> Self {
-        let name = |text: &str| PartyName::new(text).unwrap();
-        let endpoint = |n: u8| Endpoint::new(format!("127.0.0.1:70{n:02}")).unwrap();
         let entry = |n: u8| NodeEntry {
-            index: node(n),
-            name: name(&format!("node-{n}")),
-            endpoint: endpoint(n),
-            provider: ProviderName::new("Hosting").unwrap(),
-            location: Jurisdiction::new("CH").unwrap(),
-            home: Jurisdiction::new("CH").unwrap(),
-            identity: identity(n).public(),
+            endpoint: format!("127.0.0.1:70{n:02}").parse().unwrap(),
+            ..node_entry(n, "Hosting", "CH")
         };
-        let (endpoint, tls_key) = (endpoint(8), identity(8).public());
-        let roster = Roster {
-            cluster: name("c"),
-            version: 1,
-            previous: Hash::default(),
-            nonce: [0; 32],
-            written_at: NOW,
-            nodes: (1..=5).map(entry).collect(),
-            coordinators: vec![CoordinatorEntry { name: name("coordinator"), endpoint, tls_key }],
-            operators: vec![OperatorEntry { name: name("alice"), key: identity(9).public() }],
-            quorum: 1,
-        };
-        let genesis = SignedRoster(Signed::unsigned(roster.to_bytes()));
+        let genesis = Genesis::of((1..=5).map(entry))
+            .named("c")
+            .nonce([0; 32])
+            .written_at(NOW)
+            .coordinators([coordinator_entry("coordinator", "127.0.0.1:7008", 8)])
+            .operators(1, [operator_entry("alice", 9)]);
         let mut scene = Self {
-            cluster: Cluster::from_genesis(&[genesis]).unwrap(),
+            cluster: genesis.cluster(),
             backups: Backups::default(),
             payroll: KeyName::new("payroll").unwrap(),
             generations: Vec::new(),
@@ -140,14 +127,10 @@ impl Scene {
 
     /// Appends a roster that the first operator signs.
     fn change_roster(&mut self, change: impl FnOnce(&mut Roster)) {
-        let mut roster = self.cluster.roster().clone();
-        (roster.version, roster.previous) = (roster.version + 1, self.cluster.roster_hash());
-        roster.written_at = roster.written_at.plus(1);
-        change(&mut roster);
-        let mut signed = Signed::unsigned(roster.to_bytes());
-        signed.sign(&identity(9), Label::SIG_ROSTER, self.cluster.fingerprint());
-        let chain = [self.cluster.chain(), &[SignedRoster(signed)]].concat();
-        self.cluster = Cluster::from_genesis(&chain).unwrap();
+        self.cluster = next_cluster(&self.cluster, &[9], |roster| {
+            roster.written_at = roster.written_at.plus(1);
+            change(roster);
+        });
     }
 
     fn register(&mut self, n: u8) -> &mut Register {
@@ -181,10 +164,6 @@ fn findings(
     let mut found = quorate_sdk::Finding::list(quorate_control::findings::findings(&snapshot));
     found.retain(|finding| ["backups", "recovery"].contains(&finding.about));
     found
-}
-
-fn identity(n: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[n; 32])
 }
 
 fn node(n: u8) -> NodeIndex {

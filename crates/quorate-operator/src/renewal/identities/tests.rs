@@ -1,13 +1,8 @@
 use super::*;
-use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_fixtures::{Genesis, coordinator_entry, key, next_cluster, node_entry, operator_entry};
 use quorate_types::{
-    CoordinatorEntry, Endpoint, EpochName, KeyName, KeyVersion, OperatorEntry, Part, Reader,
-    Signed, SignedRoster, Writer, renewal_report::FormerMember,
+    EpochName, KeyName, KeyVersion, Part, Reader, Writer, renewal_report::FormerMember,
 };
-
-fn key(seed: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[seed; 32])
-}
 
 fn index(number: u16) -> NodeIndex {
     NodeIndex::new(number).unwrap()
@@ -19,40 +14,26 @@ fn day(number: u64) -> Millis {
 
 /// A chain whose rosters have three nodes with these seeds, and are 100 days apart.
 fn chain(rosters: &[[u8; 3]]) -> Cluster {
-    let mut signed: Vec<SignedRoster> = Vec::new();
-    for (version, seeds) in (1_u32..).zip(rosters) {
-        let before = Cluster::from_genesis(&signed).ok();
-        let node = |(number, seed): (u16, &u8)| NodeEntry {
-            index: index(number),
-            name: format!("node-{number}").parse().unwrap(),
-            endpoint: Endpoint::new(format!("127.0.0.1:{number}")).unwrap(),
-            provider: "Host".parse().unwrap(),
-            location: "DE".parse().unwrap(),
-            home: "DE".parse().unwrap(),
-            identity: key(*seed).public(),
-        };
-        let roster = Roster {
-            cluster: "c".parse().unwrap(),
-            version,
-            previous: before.as_ref().map(Cluster::roster_hash).unwrap_or_default(),
-            nonce: [0; 32],
-            written_at: day(100 * u64::from(version)),
-            nodes: (1..).zip(seeds).map(node).collect(),
-            coordinators: vec![CoordinatorEntry {
-                name: "relay".parse().unwrap(),
-                endpoint: Endpoint::new("127.0.0.1:9").unwrap(),
-                tls_key: key(90).public(),
-            }],
-            operators: vec![OperatorEntry { name: "ada".parse().unwrap(), key: key(91).public() }],
-            quorum: 1,
-        };
-        let mut next = Signed::unsigned(roster.to_bytes());
-        if let Some(before) = before {
-            next.sign(&key(91), Label::SIG_ROSTER, before.fingerprint());
-        }
-        signed.push(SignedRoster(next));
+    let node = |(number, seed): (u8, u8)| NodeEntry {
+        endpoint: format!("127.0.0.1:{number}").parse().unwrap(),
+        identity: key(seed).public(),
+        ..node_entry(number, "Host", "DE")
+    };
+    let nodes = |seeds: [u8; 3]| (1..).zip(seeds).map(node);
+    let mut cluster = Genesis::of(nodes(rosters[0]))
+        .named("c")
+        .nonce([0; 32])
+        .written_at(day(100))
+        .coordinators([coordinator_entry("relay", "127.0.0.1:9", 90)])
+        .operators(1, [operator_entry("ada", 91)])
+        .cluster();
+    for seeds in &rosters[1..] {
+        cluster = next_cluster(&cluster, &[91], |roster| {
+            roster.written_at = day(100 * u64::from(roster.version));
+            roster.nodes = nodes(*seeds).collect();
+        });
     }
-    Cluster::from_genesis(&signed).unwrap()
+    cluster
 }
 
 /// The reports of nodes that follow these roster versions, and hold no outdated share.

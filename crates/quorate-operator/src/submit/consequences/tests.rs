@@ -4,16 +4,11 @@ use quorate_control::{
     decision::{Decided, Stamp},
     snapshot::Snapshot,
 };
-use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_fixtures::{Genesis, coordinator_entry, node_entry, operator_entry, public};
 use quorate_types::{
-    Action, Cluster, CoordinatorEntry, Format, Grantee, GroupMember, Hash, KeyGrant, NodeEntry,
-    NodeIndex, Operation, OperatorEntry, Required, RequiredClaim, Roster, SetAccess, SetGroup,
-    SetKeyState, Signed, SignedRoster, authority::meet::effect,
+    Action, Grantee, GroupMember, KeyGrant, NodeEntry, Operation, Required, RequiredClaim,
+    SetAccess, SetGroup, SetKeyState, authority::meet::effect,
 };
-
-fn public(n: u8) -> PublicKey {
-    IdentityKey::from_seed(&[n; 32]).public()
-}
 
 fn web() -> Grantee {
     Grantee::Group("web".parse().unwrap())
@@ -22,33 +17,13 @@ fn web() -> Grantee {
 /// A cluster in which group `web` needs one of two approvers for key `k`.
 fn cluster() -> Snapshot {
     let name = |kind: &str, n: u8| format!("{kind}-{n}").parse().unwrap();
-    let endpoint = |n: u8| format!("127.0.0.1:740{n}").parse().unwrap();
-    let node = |n: u8| NodeEntry {
-        index: NodeIndex::new(n.into()).unwrap(),
-        name: name("node", n),
-        endpoint: endpoint(n),
-        provider: "Alpenhost".parse().unwrap(),
-        location: "CH".parse().unwrap(),
-        home: "CH".parse().unwrap(),
-        identity: public(10 + n),
-    };
-    let roster = Roster {
-        cluster: name("cluster", 1),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: Millis(1),
-        nodes: (1..=3).map(node).collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: name("coordinator", 1),
-            endpoint: endpoint(0),
-            tls_key: public(20),
-        }],
-        operators: (1..=2).map(|n| OperatorEntry { name: name("op", n), key: public(n) }).collect(),
-        quorum: 2,
-    };
-    let rosters =
-        Cluster::from_genesis(&[SignedRoster(Signed::unsigned(roster.to_bytes()))]).unwrap();
+    let node = |n: u8| NodeEntry { identity: public(10 + n), ..node_entry(n, "Alpenhost", "CH") };
+    let rosters = Genesis::of((1..=3).map(node))
+        .named("cluster-1")
+        .written_at(Millis(1))
+        .coordinators([coordinator_entry("coordinator-1", "127.0.0.1:7400", 20)])
+        .operators(2, [operator_entry("op-1", 1), operator_entry("op-2", 2)])
+        .cluster();
     let approver = |n| Approver { key: public(n), name: name("op", n), is_operator: true };
     let (key, approvers) = ("k".parse().unwrap(), vec![approver(1), approver(2)]);
     let value = Rule { key, grantee: Some(web()), needed: 1, approvers, replaces: vec![] };

@@ -7,48 +7,19 @@ use quorate_board::{
     cooling::Stages,
     owner::Rule,
 };
-use quorate_crypto::{IdentityKey, PublicKey, hash::Label};
-use quorate_types::{
-    Attested, CoordinatorEntry, Format, Millis, NodeEntry, OperatorEntry, Roster, Signed,
-    SignedRoster,
-};
+use quorate_crypto::{PublicKey, hash::Label};
+use quorate_fixtures::{Genesis, key, node_entry};
+use quorate_types::{Attested, Format, Millis};
 
 const OPERATOR: u8 = 101;
-
-fn key(n: u8) -> IdentityKey {
-    IdentityKey::from_seed(&[n; 32])
-}
 
 fn index(n: u8) -> NodeIndex {
     NodeIndex::new(n.into()).unwrap()
 }
 
 fn cluster() -> Cluster {
-    let node = |n: u8| NodeEntry {
-        index: index(n),
-        name: format!("node-{n}").parse().unwrap(),
-        endpoint: format!("127.0.0.1:740{n}").parse().unwrap(),
-        provider: format!("Host {n}").parse().unwrap(),
-        location: "DE".parse().unwrap(),
-        home: "DE".parse().unwrap(),
-        identity: key(n).public(),
-    };
-    let roster = Roster {
-        cluster: "test".parse().unwrap(),
-        version: 1,
-        previous: Hash::default(),
-        nonce: [7; 32],
-        written_at: Millis(1),
-        nodes: (1..=6).map(node).collect(),
-        coordinators: vec![CoordinatorEntry {
-            name: "coordinator".parse().unwrap(),
-            endpoint: "127.0.0.1:7400".parse().unwrap(),
-            tls_key: key(120).public(),
-        }],
-        operators: vec![OperatorEntry { name: "op".parse().unwrap(), key: key(OPERATOR).public() }],
-        quorum: 1,
-    };
-    Cluster::from_genesis(&[SignedRoster(Signed::unsigned(roster.to_bytes()))]).unwrap()
+    let nodes = (1..=6).map(|n| node_entry(n, &format!("Host {n}"), "DE"));
+    Genesis::of(nodes).written_at(Millis(1)).cluster()
 }
 
 fn posting(at: u64, own: &[u8]) -> Arc<VerifiedPosting> {

@@ -16,7 +16,8 @@ use crate::{
     },
 };
 use quorate_ceremony::{Conductor, Failure, Outcome};
-use quorate_crypto::{answer::ReplyKey, hash::Label, hybrid::OpeningKey};
+use quorate_crypto::{answer::ReplyKey, hybrid::OpeningKey};
+use quorate_fixtures::{node_entry, signed_cluster};
 use quorate_recovery::{Remains, Share};
 use quorate_rpc::v1::{PutSealRequest, step_result::Outcome as Answered};
 use quorate_store::Store;
@@ -93,22 +94,9 @@ impl Site {
         clock: Arc<TestClock>,
         dice: &mut StdRng,
     ) -> Self {
-        let node = |(n, country): (u8, &str)| NodeEntry {
-            index: NodeIndex::new(n.into()).unwrap(),
-            name: format!("node-{n}").parse().unwrap(),
-            endpoint: format!("127.0.0.1:740{n}").parse().unwrap(),
-            provider: format!("Host{country}").parse().unwrap(),
-            location: country.parse().unwrap(),
-            home: country.parse().unwrap(),
-            identity: public(n),
-        };
+        let node = |(n, country): (u8, &str)| node_entry(n, &format!("Host{country}"), country);
         let nodes = (1..=size).zip(["CH", "IS", "DE", "JP", "BR"]).map(node).collect();
-        let mut signed = Signed::unsigned(Roster { nodes, nonce, ..fixture::roster() }.to_bytes());
-        let fingerprint = roster::fingerprint(&signed.body);
-        for n in [101, 102] {
-            signed.sign(&key(n), Label::SIG_ROSTER, &fingerprint);
-        }
-        let cluster = Cluster::verify(&fingerprint, &[SignedRoster(signed)]).unwrap();
+        let cluster = signed_cluster(&Roster { nodes, nonce, ..fixture::roster() }, &[101, 102]);
         let reply = ReplyKey::generate(dice);
         let world = World { cluster, clock, nodes: Vec::new(), reply, record: None };
         let mut site = Self { world, machines: Vec::new() };

@@ -13,7 +13,7 @@ use crate::{
     tests::{fixture::*, sim::Broken},
 };
 use quorate_ceremony::{StepKind, message::RetireRequest};
-use quorate_crypto::hash::Label;
+use quorate_fixtures::next_cluster;
 use quorate_rpc::v1::{PutSealRequest, step_result::Outcome};
 use quorate_types::{
     authority::{About, Effect, Lineage, Query, Seal, query::Inventory},
@@ -101,15 +101,7 @@ impl Years {
     }
 
     fn extend_rosters(&mut self, change: impl FnOnce(&mut Roster)) {
-        let cluster = &self.world.cluster;
-        let mut roster = Roster { previous: cluster.roster_hash(), ..cluster.roster().clone() };
-        roster.version += 1;
-        change(&mut roster);
-        let mut signed = Signed::unsigned(roster.to_bytes());
-        for operator in FORMER {
-            signed.sign(&key(*operator), Label::SIG_ROSTER, cluster.fingerprint());
-        }
-        self.world.cluster = cluster.extended(&[SignedRoster(signed)]).unwrap().unwrap();
+        self.world.cluster = next_cluster(&self.world.cluster, FORMER, change);
     }
 
     /// Adds a grant to the value that the node holds, so that the order fits there.
