@@ -20,6 +20,7 @@ mod ports;
 mod rounds;
 pub mod stock;
 mod tail;
+mod transport;
 mod waiting;
 
 pub use admission::wait_for_room;

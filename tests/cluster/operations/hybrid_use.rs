@@ -4,9 +4,9 @@
 
 use crate::operations::ecdsa::run;
 use quorate_client::{
-    CiphertextError, Client, Deadline, EncryptionContext, Error, Fault, Home, Key, KeyName,
-    KeyVersion, NodesTransport, Report, ToUnwrap, ToWrap,
-    transport::{BoxFuture, Details, Question, Records, Replies, ReplyOutcome, Transport},
+    CiphertextError, Client, Deadline, EncryptionContext, Error, Fault, Home, Key, NodesTransport,
+    Report, ToUnwrap, ToWrap,
+    transport::{BoxFuture, Details, Question, Replies, ReplyOutcome, Transport},
 };
 use quorate_crypto::{
     IdentityKey,
@@ -34,30 +34,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 struct InTurn(NodesTransport, &'static [u16]);
 
 impl Transport for InTurn {
+    quorate_tests::forward!(0: rosters, key, evaluate);
+
     fn party(&self) -> String {
         "relay".into()
-    }
-
-    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.0.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        self.0.key(name, version, fresh, deadline)
-    }
-
-    fn evaluate(
-        &self,
-        asked: Question,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Replies, Fault>> {
-        self.0.evaluate(asked, deadline)
     }
 
     fn evaluate_with(

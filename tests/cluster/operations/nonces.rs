@@ -5,14 +5,14 @@
 
 use quorate_client::{
     Client, Home, NodesTransport,
-    transport::{BoxFuture, Question, Records, Replies, Reply, ReplyOutcome, Transport},
+    transport::{BoxFuture, Question, Replies, Reply, ReplyOutcome, Transport},
 };
 use quorate_crypto::{hash::Label, merkle::merkle_root};
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_tests::Cluster;
 use quorate_types::{
-    EpochName, Format, Hash, KeyName, KeyVersion, Millis, Operation, RefusalReason, RequestHead,
-    RequestId, SignedRefusal,
+    EpochName, Format, Hash, Millis, Operation, RefusalReason, RequestHead, RequestId,
+    SignedRefusal,
     signing::{MAX_NONCES, NonceOrder, SignItem},
 };
 use std::{
@@ -42,22 +42,10 @@ enum Did {
 }
 
 impl Transport for Tap {
+    quorate_tests::forward!(nodes: rosters, key);
+
     fn party(&self) -> String {
         self.nodes.party()
-    }
-
-    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.nodes.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        self.nodes.key(name, version, fresh, deadline)
     }
 
     fn evaluate(

@@ -4,8 +4,8 @@ use super::{World, time::now};
 use crate::step::{Name, Node, Nodes, Scheme, User};
 use quorate_client::{
     CacheLimits, Claims, Client, DataKeyCache, Deadline, EncryptionContext, Error, Fault, Home,
-    Key, KeyName, KeyVersion, NodeIndex, NodesTransport, rsa,
-    transport::{BoxFuture, Details, Question, Records, Replies, ReplyOutcome, Transport},
+    Key, KeyVersion, NodeIndex, NodesTransport, rsa,
+    transport::{BoxFuture, Details, Question, Replies, ReplyOutcome, Transport},
     types::authority::Seal,
 };
 use quorate_rpc::v1;
@@ -154,26 +154,14 @@ struct Survey {
 }
 
 impl Transport for Survey {
+    quorate_tests::forward!(reader: rosters, key);
+
     fn party(&self) -> String {
         self.nodes.party()
     }
 
     fn is_relay(&self) -> bool {
         false
-    }
-
-    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.reader.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        self.reader.key(name, version, fresh, deadline)
     }
 
     fn seal_part(

@@ -1,9 +1,8 @@
 //! A hostile coordinator between a client and the real nodes.
 
 use quorate_client::{
-    Client, ClientBuilder, Deadline, EncryptionContext, Fault, Home, KeyName, KeyVersion,
-    NodeIndex, NodesTransport,
-    transport::{BoxFuture, Details, Question, Records, Replies, SignedBytes, Transport},
+    Client, ClientBuilder, Deadline, EncryptionContext, Fault, Home, NodeIndex, NodesTransport,
+    transport::{BoxFuture, Details, Question, Replies, SignedBytes, Transport},
 };
 use quorate_tests::Cluster;
 use std::sync::Arc;
@@ -37,22 +36,10 @@ pub(super) async fn derive(client: ClientBuilder, case: &str) -> bool {
 }
 
 impl Transport for Relay {
+    quorate_tests::forward!(nodes: rosters, key);
+
     fn party(&self) -> String {
         "relay".into()
-    }
-
-    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.nodes.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        self.nodes.key(name, version, fresh, deadline)
     }
 
     fn evaluate(

@@ -1,13 +1,8 @@
 //! Keys that demand cosignatures before an answer leaves.
 
 use super::{forger, verify};
-use quorate_client::{
-    Client, NodesTransport,
-    transport::{BoxFuture, Question, Records, Replies, Transport},
-};
-use quorate_rpc::{Deadline, Fault};
+use quorate_client::{Client, NodesTransport, transport::Transport};
 use quorate_tests::{Cluster, eventually, json, ok, stderr};
-use quorate_types::{KeyName, KeyVersion};
 use std::sync::Arc;
 
 #[test]
@@ -72,29 +67,9 @@ async fn the_sdk_checks_the_proofs(cluster: &Cluster) {
 struct WithoutProofs(NodesTransport);
 
 impl Transport for WithoutProofs {
+    quorate_tests::forward!(0: rosters, key, evaluate);
+
     fn party(&self) -> String {
         "relay".into()
-    }
-
-    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.0.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        self.0.key(name, version, fresh, deadline)
-    }
-
-    fn evaluate(
-        &self,
-        question: Question,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Replies, Fault>> {
-        self.0.evaluate(question, deadline)
     }
 }

@@ -4,10 +4,10 @@ use quorate_board::news;
 use quorate_client::{
     Client, CoordinatorTransport, Deadline, Fault, FaultKind, Home, IdentityKey, MandateError,
     Progress, Purpose,
-    transport::{KeyStates, Question, Records, Replies, Transport},
+    transport::{KeyStates, Transport},
 };
 use quorate_tests::Cluster;
-use quorate_types::{Format, KeyName, KeyVersion, NodeIndex, VerifiedOrder};
+use quorate_types::{Format, KeyName, NodeIndex, VerifiedOrder};
 use std::{
     pin::Pin,
     sync::{Arc, Mutex, OnceLock},
@@ -25,22 +25,10 @@ struct Liar {
 }
 
 impl Transport for Liar {
+    quorate_tests::forward!(real: rosters, key, evaluate);
+
     fn party(&self) -> String {
         "liar".into()
-    }
-
-    fn rosters(&self, deadline: Deadline) -> Answer<'_, Vec<Vec<u8>>> {
-        self.real.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> Answer<'_, Vec<Records>> {
-        self.real.key(name, version, fresh, deadline)
     }
 
     fn key_state(&self, _: KeyName, _: Deadline) -> Answer<'_, KeyStates> {
@@ -67,10 +55,6 @@ impl Transport for Liar {
         done.step = "done".into();
         let taken = Fault::new(FaultKind::AlreadyExists, "the name exists");
         Box::pin(async move { if order.create_key().is_some() { Err(taken) } else { Ok(done) } })
-    }
-
-    fn evaluate(&self, question: Question, deadline: Deadline) -> Answer<'_, Replies> {
-        self.real.evaluate(question, deadline)
     }
 }
 

@@ -3,10 +3,10 @@
 use super::has;
 use quorate_board::{Notice, call::Call, owner::Rule};
 use quorate_client::{
-    Client, Deadline, Fault, KeyName, KeyVersion, NodeIndex, NodesTransport, Operator,
+    Client, Deadline, Fault, NodeIndex, NodesTransport, Operator,
     operator::Via,
     ordering::{Ordering, OrderingError, State},
-    transport::{BoxFuture, Question, Records, Replies, Transport},
+    transport::{BoxFuture, Transport},
 };
 use quorate_tests::{Cluster, eventually, ok};
 use quorate_types::Format;
@@ -19,30 +19,10 @@ struct Mixed {
 }
 
 impl Transport for Mixed {
+    quorate_tests::forward!(nodes: rosters, key, evaluate);
+
     fn party(&self) -> String {
         "the nodes".into()
-    }
-
-    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        self.nodes.rosters(deadline)
-    }
-
-    fn key(
-        &self,
-        name: KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        self.nodes.key(name, version, fresh, deadline)
-    }
-
-    fn evaluate(
-        &self,
-        question: Question,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Result<Replies, Fault>> {
-        self.nodes.evaluate(question, deadline)
     }
 
     fn board(
