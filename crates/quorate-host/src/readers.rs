@@ -1,6 +1,6 @@
 //! Keeps the readers of a file that is replaced: its owner, group, mode and POSIX ACL.
 //!
-//! A replacement starts with the mode [`PRIVATE`], since a descriptor that a stranger opens before
+//! A replacement starts with the mode `PRIVATE`, since a descriptor that a stranger opens before
 //! the rename stays valid. That mode also masks the entries of its directory's default ACL.
 
 use crate::durable::{create, folder};

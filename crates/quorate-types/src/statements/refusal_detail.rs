@@ -83,7 +83,7 @@ impl fmt::Display for Why {
                 write!(f, "the grant requires the encryption context to have {entry}")
             }
             Self::Limit { window, left, .. } => {
-                let used = format_args!("the grant's items for this {window} are used");
+                let used = format!("the grant's items for this {window} are used");
                 write!(f, "{used}: {left} left until the next {window} (UTC) begins")
             }
             Self::Claim(claim) => write!(f, "the grant requires the claim {claim}"),
