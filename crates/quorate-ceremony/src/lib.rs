@@ -7,7 +7,7 @@
 //! There are three kinds of ceremony:
 //!
 //! * A *genesis* creates a key without a dealer.
-//! * An *import* takes over an existing key. Its owner deals once, with `quorate-client`.
+//! * An *import* takes over an existing key. Its owner deals once, with `quorate-operator`.
 //! * A *reshare* moves a key's shares to a new epoch: for a refresh, other members, another
 //!   threshold or a repair. It begins with a *survey* of the epochs that the nodes hold.
 //!

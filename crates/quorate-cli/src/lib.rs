@@ -1,6 +1,6 @@
 //! The command `quorate`, for operators and users of a cluster.
 //!
-//! Only the command line is meant for use. Programs use `quorate-client`; the items here stay for
+//! Only the command line is meant for use. Programs use the SDKs; the items here stay for
 //! those that were written for an earlier release.
 //!
 //! [`program`] parses the command line, and starts a handler in `commands`, `lab` or `console`. A

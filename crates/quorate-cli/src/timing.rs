@@ -1,6 +1,6 @@
 //! The time limits and intervals of the command line, each with its reason.
 //!
-//! The deadlines of requests and orders belong to `quorate-client`.
+//! The deadlines of requests and orders belong to the SDKs.
 
 use std::time::Duration;
 

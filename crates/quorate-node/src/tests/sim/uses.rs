@@ -1,5 +1,5 @@
 //! A client's use of a key: it sends one request to every node and combines the answers. Like
-//! `quorate-client` it verifies all that it can, and an honest node's answer must pass.
+//! `quorate-sdk` it verifies all that it can, and an honest node's answer must pass.
 
 use super::{Broken, story::Story};
 use crate::tests::fixture::{Ask, World};

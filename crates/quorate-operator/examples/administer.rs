@@ -1,14 +1,14 @@
 //! Creates a key, grants it, renews its shares and lists the cluster's problems:
-//! `cargo run -p quorate-client --example administer -- OPERATOR-HOME KEY CLIENT`
+//! `cargo run -p quorate-operator --example administer -- OPERATOR-HOME KEY CLIENT`
 //!
 //! One operator must be enough to sign, as in `quorate dev`. With more, `Admin::sign`,
 //! `Admin::cosign` and `Admin::submit` take the place of `Admin::execute`.
 
-use quorate_client::{
-    Operator, Purpose,
-    admin::{Admin, NewGrant, NewKey, NewVersion, Notice, Threshold},
-    operator::Via,
+use quorate_operator::{
+    Operator, Via,
+    draft::{Admin, NewGrant, NewKey, NewVersion, Notice, Threshold},
 };
+use quorate_sdk::Purpose;
 use std::error::Error;
 
 #[tokio::main]
