@@ -84,7 +84,7 @@ def copy_source(mutants: dict[int, plant.Mutant]) -> None:
     # As for the planted bugs: under another path, no artifact replaces a real one.
     files["Cargo.toml"] = files["Cargo.toml"].replace(b'"crates/', b'"mutated/')
     # Only the model, which is left out, needs the optimisation.
-    files["Cargo.toml"] = files["Cargo.toml"].replace(b"quorate-ceremony = { opt-level = 2 }", b"")
+    files["Cargo.toml"] = re.sub(rb"quorate-ceremony = \{ opt-level.*", b"", files["Cargo.toml"])
     for name, content in files.items():
         path = COPY / re.sub("^crates/", "mutated/", name)
         if not path.exists() or path.read_bytes() != content:
