@@ -24,7 +24,7 @@ use quorate_types::{Format, Hash, Millis, Order, Roster, authority::Holds};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most vetoes of single orders that one operator has on the board. This leaves that operator room
-/// to propose rules. A veto of what waits takes the place of another one.
+/// to propose rules. Vetoes of what waits have as many places again, and then displace old ones.
 const MAX_VETOES: usize = 240;
 
 /// The announcements that stay on the board although they are finished, so that logs can be read.
@@ -85,8 +85,7 @@ fn may_displace(core: &Core, veto: &Held, subject: &Hash) -> Result<bool, Fault>
     Ok(!has_had_its_turn && cooling::holds_back(&core.local, subject)?)
 }
 
-/// Returns each operator's vetoes of single orders beyond [`MAX_VETOES`]: first those about nothing that
-/// this node knows, and then the oldest.
+/// Returns each operator's vetoes of single orders beyond twice [`MAX_VETOES`].
 fn displaced_vetoes(core: &Core, sheet: &Sheet, replaced: &BTreeSet<Hash>) -> Vec<Hash> {
     let (now, mut by_operator) = (core.local.now().wall, BTreeMap::<_, Vec<_>>::new());
     for (held, veto) in vetoes(sheet) {
@@ -98,11 +97,15 @@ fn displaced_vetoes(core: &Core, sheet: &Sheet, replaced: &BTreeSet<Hash>) -> Ve
         }
     }
     let mut displaced = Vec::new();
-    for mut own in by_operator.into_values().filter(|own| own.len() > MAX_VETOES) {
-        let is_known = |subject| cooling::holds_back(&core.local, &subject).unwrap_or(true);
-        own.sort_by_cached_key(|(held, subject)| (is_known(*subject), held.arrived));
+    for mut own in by_operator.into_values().filter(|own| own.len() > 2 * MAX_VETOES) {
+        let surplus = own.len() - 2 * MAX_VETOES;
+        // The newest may not have reached the other nodes yet.
+        own.sort_by_key(|(held, _)| held.arrived);
         own.truncate(own.len() - MAX_VETOES);
-        displaced.extend(own.iter().map(|(held, _)| held.posting.hash()));
+        // A veto whose subject is known here has left its mark. The others still await an announcement.
+        let has_acted = |subject| cooling::holds_back(&core.local, &subject).unwrap_or(false);
+        own.sort_by_cached_key(|(_, subject)| !has_acted(*subject));
+        displaced.extend(own[..surplus].iter().map(|(held, _)| held.posting.hash()));
     }
     displaced
 }

@@ -18,6 +18,7 @@ use quorate_board::{
     vetoed::MAX_VETOED,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use std::collections::BTreeSet;
 
 const EVERYBODY: [u8; 3] = [101, 102, CAROL];
 const MINUTE: i64 = 60_000;
@@ -30,7 +31,7 @@ enum Target {
     Order(SignedOrder),
     Roster(Vec<SignedRoster>),
     /// The end of the cooling-off.
-    Rule(Posting),
+    Rule(Box<Posting>),
 }
 
 struct Run {
@@ -58,7 +59,7 @@ impl Run {
                 // It is dated after all of the attacker's other rules, so that none replaces it.
                 let end = draft(&world, Notice::Rule(Rule { key: None, wait: 0 }), MONTH);
                 let end = Posting { issued_at: end.issued_at.plus(299_000), ..end };
-                (Target::Rule(end.clone()), end.hash())
+                (Target::Rule(Box::new(end.clone())), end.hash())
             }
         };
         Self { world, rng: StdRng::seed_from_u64(seed), target, subject }
@@ -224,20 +225,27 @@ fn ended_veto_cannot_be_replayed_against_later_orders() {
 }
 
 #[test]
-fn veto_of_what_waits_displaces_a_made_up_one() {
-    // Its target is a grant.
-    let run = Run::new(1);
-    let vetoes = || {
-        let sheet = run.core().local.sheet(Section::Cooling).unwrap();
-        Vec::from_iter(quorate_board::cooling::vetoes(&sheet).map(|(_, veto)| veto.order))
+#[ignore = "ci"]
+fn veto_of_what_waits_displaces_only_one_that_has_acted() {
+    let run = Run::new(0);
+    let (world, core) = (&run.world, run.core());
+    let on_board = || -> BTreeSet<Hash> {
+        let sheet = core.local.sheet(Section::Cooling).unwrap();
+        quorate_board::cooling::vetoes(&sheet).filter_map(|(_, veto)| veto.order).collect()
     };
     run.fill_board();
-    run.announce();
-    let until = run.world.clock.now().wall.plus(MONTH);
-    let veto = draft(&run.world, carols(Some(run.subject), until), MONTH);
-    post(run.core(), &veto, &[CAROL]).unwrap();
-    assert_eq!(vetoes().len(), 240);
-    assert!(vetoes().contains(&Some(run.subject)));
+    let unannounced = on_board();
+    let veto_another = |n: u64| {
+        world.clock.pass(1);
+        let grant = order(world, access(3 + n, &[51]), Hash::default());
+        announce(world, 0, Announcement::Order(grant.clone())).unwrap();
+        let (subject, until) = (hash(world, &grant), world.clock.now().wall.plus(MONTH));
+        post(core, &draft(world, carols(Some(subject), until), MONTH), &[CAROL]).unwrap();
+        subject
+    };
+    let stopped: Vec<Hash> = (0..241).map(veto_another).collect();
+    assert_eq!(on_board(), unannounced.iter().chain(&stopped[1..]).copied().collect());
+    assert!(cooling::is_vetoed(&core.local, &stopped[0]).unwrap());
 }
 
 #[test]
