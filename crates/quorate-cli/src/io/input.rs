@@ -131,8 +131,8 @@ impl Read for Input {
         // In `decrypt F | encrypt --out F`, this is all that shows of the first command's failure.
         if let Some(out) = self.out.as_ref().filter(|_| self.is_silent) {
             let text = format!(
-                "it is empty, as after a failed command, so {} is unchanged; for an empty input, \
-                 read /dev/null",
+                "it is empty, as after a failed command, so {} is unchanged; if the input is meant \
+                 to be empty, remove that file first",
                 out.display()
             );
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
