@@ -22,6 +22,11 @@ pytestmark = [needs_programs, pytest.mark.parametrize("engine", ["native", "pure
 MISSING: Any = None
 
 
+def create(cluster: RealCluster, key: str, *options: str) -> None:
+    # Other tests leave keys with other thresholds, and then there is no default.
+    cluster.operator("key", "create", key, *options, "--threshold=3", "--client=client")
+
+
 @pytest.fixture(scope="module")
 def deleted(cluster: RealCluster) -> None:
     """Makes keys that await deletion, one that is destroyed, and one that has lost its first version."""
@@ -31,7 +36,7 @@ def deleted(cluster: RealCluster) -> None:
         ("gone", "--hybrid"),
         ("thinned", "--suite=rsa-oaep-2048"),
     ):
-        cluster.operator("key", "create", key, *options, "--client=client", "--quick-deletion")
+        create(cluster, key, *options, "--quick-deletion")
     cluster.operator("key", "describe", "leaving", "--alias", "to-leaving")
     cluster.operator("key", "rotate", "thinned")
     for key, *options in (
@@ -97,7 +102,7 @@ def test_encryption_follows_the_state_and_remembers_it_offline(
     cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     key = f"changing-{engine}"
-    cluster.operator("key", "create", key, "--client=client")
+    create(cluster, key)
 
     def offline(work: Callable[[Client], object]) -> None:
         cluster.stop("coordinator")
@@ -127,7 +132,7 @@ def test_client_without_a_grant_warns_once(
     cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     key = f"withdrawn-{engine}"
-    cluster.operator("key", "create", key, "--client=client")
+    create(cluster, key)
     with Client.open(home) as client:
         client.encrypt(key, b"a record")
         cluster.operator("key", "ungrant", key, "--client=client")

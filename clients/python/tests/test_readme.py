@@ -55,7 +55,7 @@ def test_examples_survive_a_rotation(
     cluster: RealCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, kind in KEYS.items():
-        cluster.operator("key", "create", f"readme-{name}", kind, "--client", "client")
+        cluster.operator("key", "create", f"readme-{name}", kind, "--threshold=3", "--client=client")
     (tmp_path / "c").symlink_to(cluster.path)
     (tmp_path / "file").write_bytes(b"a file")
 

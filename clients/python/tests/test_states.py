@@ -74,6 +74,7 @@ def test_no_ciphertext_names_an_alias(fake: FakeCluster, link: Link) -> None:
 def test_a_name_of_which_a_version_is_pinned_is_no_alias(fake: FakeCluster, link: Link) -> None:
     client = client_of(fake, link)
     client.key("demo")
+    assert link.asked.pop() == "demo"  # for the state that comes with the key
     del fake.records["demo"]
     link.states = [fake.state("other", 1, "demo")]
     with pytest.raises(UnknownKeyError):

@@ -89,9 +89,9 @@ def _visible(text: str) -> str:
     return "".join(c if c.isprintable() or c in "\n\t" else ascii(c)[1:-1] for c in text)
 
 
-def _is_same_file(source: BinaryIO, sink: BinaryIO) -> bool:
+def _writes_into_its_input() -> bool:
     try:
-        read, written = os.fstat(source.fileno()), os.fstat(sink.fileno())
+        read, written = os.fstat(sys.stdin.fileno()), os.fstat(sys.stdout.fileno())
     except (OSError, AttributeError):  # a program has replaced the standard streams
         return False
     return stat.S_ISREG(read.st_mode) and os.path.samestat(read, written)
@@ -99,8 +99,6 @@ def _is_same_file(source: BinaryIO, sink: BinaryIO) -> bool:
 
 def _run(options: argparse.Namespace, client: Client) -> None:
     stdin, stdout = sys.stdin.buffer, sys.stdout.buffer
-    if options.command in ("encrypt", "decrypt", "reencrypt") and _is_same_file(stdin, stdout):
-        raise InvalidError("one file is the input and the output; after `>` the shell has emptied it already")
     if stdout.isatty():
         stdout = cast(BinaryIO, _Terminal(stdout))
     context = _context(getattr(options, "context", []))
@@ -185,6 +183,9 @@ def _signature_file(path: str) -> bytes:
 
 def main(arguments: list[str] | None = None) -> int:
     options = _parser().parse_args(arguments)
+    if options.command in ("encrypt", "decrypt", "reencrypt") and _writes_into_its_input():
+        print("quorate: one file is the input and the output; `>` has emptied it already", file=sys.stderr)
+        return 2
     try:
         if not options.home:
             raise InvalidError("a home directory is needed: name it with --home or QUORATE_HOME")
