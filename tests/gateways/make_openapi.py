@@ -147,6 +147,9 @@ class Writer:
                 self.schemas[schema["$ref"].rpartition("/")[2]]["nullable"] = True
             elif is_request:
                 schema = schema | {"nullable": True}
+            elif name.endswith("Outcome"):
+                # One of its two fields is null.
+                schema = {"type": "object", "nullable": True, "allOf": [schema]}
             # OpenAPI 3.0 ignores whatever stands beside a reference.
             fields[field.json_name] = schema | ({} if "$ref" in schema else self.comment(4, at, 2, number))
         # A request is refused for an unknown field, and an answer has all of its own.

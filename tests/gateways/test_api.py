@@ -48,6 +48,10 @@ MIB = 1024 * 1024
 pytestmark = pytest.mark.usefixtures("stubs")
 
 
+def path_of(method: str) -> str:
+    return "".join(f"-{c.lower()}" if c.isupper() else c for c in method)[1:]
+
+
 class Api:
     """A gateway on loopback with a generated client."""
 
@@ -74,9 +78,8 @@ class Api:
 
     def json(self, method: str, **fields: Any) -> Any:
         """Makes the same call as `grpc`, in the JSON that protobuf's own library writes and reads."""
-        path = "".join(f"-{c.lower()}" if c.isupper() else c for c in method)[1:]
         request = json_format.MessageToJson(getattr(self.messages, f"{method}Request")(**fields))
-        status, body = self.post(path, request.encode())
+        status, body = self.post(path_of(method), request.encode())
         assert status == 200, body
         return json_format.Parse(body, self.method(method)[1]())
 
@@ -285,6 +288,129 @@ def test_bad_items_of_a_batch_fail_alone(call: Any, keys: dict[str, str]) -> Non
     results = call("DecryptBatch", key=keys["decrypt"], ciphertexts=[first, foreign, last[:-1], last]).results
     assert [result.plaintext for result in results] == [b"first", b"", b"", b"last"]
     assert [bool(result.error) for result in results] == [False, True, True, False]
+
+
+def each(call: Any, method: str, items: list[dict[str, Any]]) -> list[Any]:
+    """Calls the method of `Records` for a single one, and returns each item's response or error."""
+    outcomes = [outcome.ListFields() for outcome in call(f"{method}Each", items=items).results]
+    assert [len(fields) for fields in outcomes] == [1] * len(items)
+    return [fields[0][1] for fields in outcomes]
+
+
+def alone(api: Api, method: str, item: dict[str, Any], *headers: str) -> tuple[str, str, bool]:
+    """Returns what a single call fails with, in the form of `facts`."""
+    request = json_format.MessageToJson(getattr(api.messages, f"{method}Request")(**item))
+    body = json.loads(api.post(path_of(method), request.encode(), *headers)[1])
+    return body["error"], body["code"], body["retryable"]
+
+
+def facts(error: Any) -> tuple[str, str, bool]:
+    assert error.message
+    return error.error, error.code, error.retryable
+
+
+def test_records_have_their_own_keys_and_contexts(call: Any, keys: dict[str, str]) -> None:
+    names = [keys["decrypt"], keys["wrap"]] * 17  # two bundles
+    rows = [{"key": key, "context": {"row": str(n)}} for n, key in enumerate(names)]
+    sealed = each(call, "Encrypt", [{**row, "plaintext": b"x" * n} for n, row in enumerate(rows)])
+    stored = [{"ciphertext": one.ciphertext, "context": rows[n]["context"]} for n, one in enumerate(sealed)]
+    opened = each(call, "Decrypt", stored)
+    assert [(one.plaintext, one.key) for one in opened] == [(b"x" * n, key) for n, key in enumerate(names)]
+    assert opened[-2:] == [call("Decrypt", **item) for item in stored[-2:]]
+
+    moves = [{**stored[1], "key": keys["decrypt"]}, {**stored[2], "new_context": CONTEXT}]
+    rekeyed, relabelled = each(call, "Reencrypt", moves)
+    assert call("Decrypt", **{**moves[0], "ciphertext": rekeyed.ciphertext}).plaintext == b"x"
+    assert call("Decrypt", ciphertext=relabelled.ciphertext, context=CONTEXT) == opened[2]
+    shown, hidden = each(call, "GenerateDataKey", [rows[0], {**rows[1], "without_plaintext": True}])
+    assert call("Decrypt", **rows[0], ciphertext=shown.ciphertext).plaintext == shown.plaintext
+    assert len(call("Decrypt", **rows[1], ciphertext=hidden.ciphertext).plaintext) == 32
+    assert not hidden.plaintext
+    inputs = [{**rows[n // 2], "key": keys["derive"], "input": b"%d" % (n % 2)} for n in range(3)]
+    assert each(call, "Derive", inputs) == [call("Derive", **item) for item in inputs]
+
+
+def test_bad_records_fail_as_they_would_alone(call: Any, api: Api, keys: dict[str, str]) -> None:
+    wrap, derive = {"key": keys["wrap"]}, {"key": keys["derive"], "input": b"a"}
+    sealed = {"ciphertext": call("Encrypt", **wrap, plaintext=b"text").ciphertext}
+    for method, good, bad, error in [
+        ("Encrypt", wrap, {"key": "absent"}, "not_found"),
+        ("Encrypt", wrap, {"key": ""}, "invalid"),
+        ("Decrypt", sealed, {"ciphertext": sealed["ciphertext"][:-1]}, "bad_ciphertext"),
+        ("Decrypt", sealed, {"context": CONTEXT}, "bad_ciphertext"),
+        ("Decrypt", {**sealed, **wrap}, {"key": keys["decrypt"]}, "bad_ciphertext"),
+        ("Reencrypt", sealed, {"key": keys["sign"]}, "wrong_purpose"),
+        ("GenerateDataKey", wrap, {"context": {"": "a"}}, "invalid"),
+        ("Derive", derive, {"version": 2}, "not_found"),
+    ]:
+        first, failed, last = each(call, method, [good, good | bad, good])
+        assert first.version == last.version == 1
+        assert facts(failed) == alone(api, method, good | bad) and failed.error == error, (method, bad)
+    asking, plain = each(call, "Derive", [{**derive, "approval": a} for a in ({"reason": "a"}, {})])
+    assert asking.error == "invalid" and "use the single call" in asking.message and plain.secret
+
+
+def test_page_has_at_most_1024_records(call: Any, keys: dict[str, str]) -> None:
+    assert each(call, "Decrypt", []) == []
+    assert each(call, "Encrypt", [{}] * 1023 + [{"key": keys["decrypt"]}])[-1].ciphertext
+    for method in ("Encrypt", "Decrypt", "Reencrypt", "GenerateDataKey", "Derive"):
+        with pytest.raises((grpc.RpcError, AssertionError), match="at most 1024 items, got 1025") as caught:
+            call(f"{method}Each", items=[{}] * 1025)
+        assert caught.match("OUT_OF_RANGE|too_large")
+
+
+def test_records_are_granted_one_by_one(launch: Launcher, cluster: Cluster, keys: dict[str, str]) -> None:
+    tokens = write_secret(launch.path / "tokens", "crm crm-token-0123456789\nweb web-token-0123456789")
+    api, key = Api(launch, "--token-file", tokens), cluster.create_key("wrap")
+    granted = {"key": key, "claims": {"user": "ada"}}
+    items = [granted, {**granted, "claims": {"user": "bob"}}, {"key": key}, {"key": keys["wrap"]}]
+    items = [{**item, "ciphertext": cluster.client("encrypt", "--key", item["key"])} for item in items]
+    cluster.grant(key, "--claim", "api.token=crm", "--claim", "caller.user=ada")
+    request = api.messages.DecryptEachRequest(items=items)
+    body = json_format.MessageToJson(request).encode()
+    with fails(StatusCode.UNAUTHENTICATED, "token"):
+        api.grpc("DecryptEach", items=items)
+    assert api.post("decrypt-each", body)[0] == 401
+    for name, refused in (("crm", [1, 2]), ("web", [0, 1, 2])):
+        bearer = f"Bearer {name}-token-0123456789"
+        header, (stub, response) = f"Authorization: {bearer}", api.method("DecryptEach")
+        expected = {at: alone(api, "Decrypt", items[at], header) for at in refused}
+        assert {error for error, *_ in expected.values()} == {"denied"}
+        for answer in (
+            stub(request, metadata=[("authorization", bearer)], timeout=PATIENCE),
+            json_format.Parse(api.post("decrypt-each", body, header)[1], response()),
+        ):
+            results = enumerate(answer.results)
+            assert {at: facts(one.error) for at, one in results if not one.HasField("response")} == expected
+
+
+def test_used_up_limit_fails_only_its_records(api: Api, cluster: Cluster, keys: dict[str, str]) -> None:
+    key = cluster.create_key("derive")
+    cluster.grant(key, "--per-day=2")
+    items = [
+        {"key": k, "input": b"a", "context": {"row": str(n)}} for n in range(8) for k in (key, keys["derive"])
+    ]
+    results = api.grpc("DeriveEach", items=items).results
+    assert all(one.response.secret for one in results[1::2])
+    errors = [one.error for one in results[::2] if not one.response.secret]
+    # Each node counts for itself, and a day can end meanwhile: at most 6 items pass.
+    assert len(errors) >= 2
+    assert all(error.error == "throttled" and 0 < error.retry_after_seconds <= 86_400 for error in errors)
+
+
+def test_records_need_only_a_quorum(api: Api, cluster: Cluster, keys: dict[str, str]) -> None:
+    rows = [{"key": keys[p], "context": {"row": str(n)}} for n, p in enumerate(["decrypt", "wrap"] * 2)]
+    made = each(api.grpc, "GenerateDataKey", rows)
+    stored = [{**row, "ciphertext": one.ciphertext} for row, one in zip(rows, made, strict=True)]
+    # Any two nodes can have been asked, so one of these was.
+    for index in (1, 2):
+        with cluster.nodes_stopped(index):
+            opened = each(api.grpc, "Decrypt", stored)
+            assert [one.plaintext for one in opened] == [one.plaintext for one in made]
+    with cluster.quorum_lost():
+        offline, failed = each(api.grpc, "Encrypt", rows[:2])
+        assert offline.ciphertext and facts(failed) == ("unavailable", "no_quorum", True)
+    eventually(lambda: api.grpc("Decrypt", **stored[1]))
 
 
 def test_largest_plaintext_can_be_decrypted(api: Api, keys: dict[str, str]) -> None:

@@ -38,6 +38,10 @@ def validate(value: Any, schema: dict[str, Any]) -> None:
     schema = resolve(schema)
     if value is None and schema is DOCUMENT["components"]["schemas"]["Error"]["properties"]["remedy"]:
         return
+    if "allOf" in schema:
+        if value is not None or not schema["nullable"]:
+            validate(value, *schema["allOf"])
+        return
     assert type(value) is TYPES[schema["type"]], (value, schema)
     if isinstance(value, dict):
         assert set(schema.get("required", ())) <= set(value), (value, schema)
@@ -157,6 +161,15 @@ def test_answers_of_every_call_match_the_file(api: Api, cluster: Cluster, prefix
     post("decrypt-stream", data=post("encrypt-stream", data=b"a", headers={"Quorate-Key": key}).content)
     call("derive", key=deriver, input=data)
     call("derive-batch", key=deriver, inputs=[data])
+    for name, item in {
+        "encrypt": {"key": key},
+        "decrypt": {"ciphertext": ciphertext},
+        "reencrypt": {"ciphertext": ciphertext},
+        "generate-data-key": {"key": key},
+        "derive": {"key": deriver, "input": data},
+    }.items():
+        done, failed = call(f"{name}-each", items=[item, {}])["results"]
+        assert done["response"] and failed["error"]
     call("sign-batch", key="p256", messages=[data])
     call("get-signing-key", key="p256")
     for kind, field in (("", "message"), ("-message", "message"), ("-digest", "digest")):

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import secrets
 import socket
 from base64 import b64decode
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import hvac
 import pytest
@@ -165,6 +167,39 @@ def test_batches_keep_order_and_contexts(cluster: Cluster, transit: Transit, pur
     assert [row["plaintext"] for row in mixed] == [item["plaintext"] for item in items]
     with pytest.raises(RuntimeError, match="message authentication failed"):
         step("decrypt", new[1:])
+
+
+def test_batches_and_concurrent_calls_travel_in_bundles(cluster: Cluster, transit: Transit) -> None:
+    port, config = free_port(), cluster.path / "coordinator/coordinator.toml"
+    with cluster.coordinator_stopped():
+        config.write_text(f'metrics = "127.0.0.1:{port}"\n{config.read_text()}')
+
+    def bundles() -> int:
+        page = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=PATIENCE).text
+        return int(re.findall(r"^\w+_bundles_total (\d+)$", page, re.MULTILINE)[0])
+
+    key = cluster.create_key("wrap")
+    items = [{"plaintext": b64(b"%d" % n), "context": b64(b"row-%d" % n)} for n in range(256)]
+    # A new coordinator takes a caller's bundles only after nodes have granted it a request.
+    eventually(lambda: transit.write(f"encrypt/{key}", **items[0]))
+    assert bundles() == 0
+    rows = transit.write(f"encrypt/{key}", batch_input=items)["batch_results"]
+    batch = [{"ciphertext": row["ciphertext"], "context": items[n]["context"]} for n, row in enumerate(rows)]
+    before, plaintexts = bundles(), [item["plaintext"] for item in items]
+    rows = transit.write(f"decrypt/{key}", batch_input=batch)["batch_results"]
+    assert [row["plaintext"] for row in rows] == plaintexts
+    # A bundle holds 32 requests. A busy node can cause further ones.
+    assert 8 <= bundles() - before <= 16
+
+    # Calls share a bundle only if they overlap, which no single round ensures.
+    before = bundles()
+    with ThreadPoolExecutor(32) as pool:
+        for _ in range(20):
+            rows = pool.map(lambda item: transit.write(f"decrypt/{key}", **item), batch[:32])
+            assert [row["plaintext"] for row in rows] == plaintexts[:32]
+            if bundles() > before:
+                return
+    pytest.fail("each call has travelled alone")
 
 
 def test_stored_values_need_no_gateway(cluster: Cluster, transit: Transit) -> None:

@@ -51,6 +51,11 @@ def test_pure_engine_refuses_native_features(fake: FakeCluster, tmp_path: Path) 
         lambda: client.with_claims({"user": "ada"}),
         lambda: client.with_approvals("ticket 7"),
         lambda: Client.open(fake.home, journal=tmp_path),
+        lambda: client.encrypt_each([]),
+        lambda: client.decrypt_each([]),
+        lambda: client.reencrypt_each([]),
+        lambda: client.data_key_each([]),
+        lambda: client.derive_each([]),
         lambda: AsyncClient(client),
         lambda: asyncio.run(AsyncClient.open(fake.home)),
     ):

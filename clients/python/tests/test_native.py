@@ -15,10 +15,11 @@ import sys
 import textwrap
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from real import RealCluster, needs_programs
@@ -28,7 +29,9 @@ from quorate import (
     AsyncClient,
     CiphertextError,
     Client,
+    DataKey,
     HomeError,
+    InvalidError,
     NoMandateError,
     RefusedError,
     UnknownKeyError,
@@ -36,6 +39,24 @@ from quorate import (
 )
 
 pytestmark = [needs_programs, pytest.mark.parametrize("engine", ["native"], indirect=True)]
+
+Each = Callable[[str, Iterable[tuple[Any, ...]]], list[Any]]
+
+
+@pytest.fixture(params=["blocking", "awaited"])
+def each(client: Client, request: pytest.FixtureRequest) -> Each:
+    """Calls `encrypt_each` or one of its relatives, with items that can be read only once."""
+    if request.param == "blocking":
+        return lambda name, items: getattr(client, f"{name}_each")(iter(items))
+    return lambda name, items: asyncio.run(getattr(AsyncClient(client), f"{name}_each")(iter(items)))
+
+
+@pytest.fixture(scope="module")
+def tenant_key(cluster: RealCluster) -> str:
+    """A key that the client may use only in the context `tenant=a`."""
+    cluster.operator("key", "create", "tenant", "--threshold=3")
+    cluster.operator("key", "grant", "tenant", "--client", "client", "--context", "tenant=a")
+    return "tenant"
 
 
 @contextlib.contextmanager
@@ -159,6 +180,83 @@ def test_errors_and_buffers_are_as_before(client: Client) -> None:
     assert isinstance(short, CiphertextError) and whole == b"hello"
     client.close()
     assert client.decrypt(sealed) == b"hello"
+
+
+def test_records_have_their_own_keys_and_contexts(client: Client, each: Each) -> None:
+    keys, contexts = ["demo", "vault"] * 17, [None, *({"row": str(n)} for n in range(33))]  # two bundles
+    texts = [b"x" * n for n in range(34)]
+    sealed = each("encrypt", zip(keys, texts, contexts, strict=True))
+    assert each("decrypt", zip(sealed, contexts, strict=True)) == texts
+    assert [client.decrypt(sealed[n], contexts[n]) for n in (0, 1, 33)] == [texts[n] for n in (0, 1, 33)]
+    moved = each("reencrypt", [(sealed[n], contexts[n], keys[n + 1], contexts[n + 1]) for n in range(3)])
+    assert [client.decrypt(moved[n], contexts[n + 1]) for n in range(3)] == texts[:3]
+    for key, ciphertext in [*zip(keys, sealed, strict=True), *zip(keys[1:4], moved, strict=True)]:
+        assert key.encode() in ciphertext[:32], "the header names another key"
+
+
+def test_data_keys_and_secrets_of_records_match_single_calls(client: Client, each: Each) -> None:
+    rows = [("demo", None), ("vault", {"row": "1"}), ("vault", {"row": "1"}), ("demo", {"row": "2"})]
+    made = each("data_key", rows)
+    opened = [client.unwrap_data_key(one.wrapped, row[1]) for one, row in zip(made, rows, strict=True)]
+    assert opened == [one.plaintext for one in made] and len(set(opened)) == 4
+    inputs = [("ids", b"a", None), ("ids", b"b", None), ("ids", b"a", {"row": "1"})]
+    derived = [client.derive(*item) for item in inputs]
+    assert each("derive", [*inputs, (*inputs[2], 1), (*inputs[0], None)]) == [*derived, *derived[::-2]]
+
+
+def test_bad_records_fail_alone(client: Client, each: Each, tenant_key: str) -> None:
+    a, b = {"tenant": "a"}, {"tenant": "b"}
+    own, foreign = (client.encrypt(tenant_key, b"text", context) for context in (a, b))
+    wrapped = client.encrypt("vault", b"text", a)
+    cases: dict[str, list[tuple[tuple[Any, ...], type]]] = {
+        "encrypt": [
+            (("absent", b"", a), UnknownKeyError),
+            (("ids", b"", a), WrongPurposeError),
+            (("vault", bytearray(b"text"), a), bytes),
+            (("vault", "text", a), InvalidError),
+            ((None, b"", a), InvalidError),
+            (("vault", b"", {"row": 7}), InvalidError),
+            (("vault", b"", {"": "a"}), InvalidError),
+            (("demo", b"", a), bytes),
+        ],
+        "decrypt": [
+            ((None, a), InvalidError),
+            ((memoryview(own), a), bytes),
+            ((foreign, b), RefusedError),
+            ((foreign, a), CiphertextError),
+            ((own[:-1], a), CiphertextError),
+            ((wrapped, b), CiphertextError),
+            ((wrapped, {"tenant": None}), InvalidError),
+            ((b"", a), CiphertextError),
+            ((wrapped, a), bytes),
+        ],
+        "reencrypt": [
+            ((foreign, b, "vault", a), RefusedError),
+            ((own, a, "absent", a), UnknownKeyError),
+            ((own, a, "vault", "tenant=b"), InvalidError),
+            ((own, a, "vault", b), bytes),
+        ],
+        "data_key": [(("ids", a), WrongPurposeError), (("vault", a), DataKey), ((7, a), InvalidError)],
+        "derive": [
+            (("ids", b"a", a, 2), UnknownKeyError),
+            (("ids", b"a", a, 0), InvalidError),
+            (("ids", b"a", a, "1"), InvalidError),
+            (("ids", b"a", a, 1.5), InvalidError),
+            (("ids", b"a", a, 1.0), bytes),
+            (("demo", b"a", a), WrongPurposeError),
+        ],
+    }
+    results = {name: each(name, [item for item, _ in rows]) for name, rows in cases.items()}
+    for name, rows in cases.items():
+        assert list(map(type, results[name])) == [kind for _, kind in rows], name
+        assert each(name, []) == []
+    with pytest.raises(RefusedError) as alone:
+        client.decrypt(foreign, b)
+    _, first, refused, *_, last = results["decrypt"]
+    assert first == last == b"text" and results["encrypt"][0].name == "absent"
+    assert (refused.code, refused.unmet) == (alone.value.code, alone.value.unmet)
+    with pytest.raises(TypeError):
+        each("decrypt", [(own,)])
 
 
 def test_failed_streams_give_no_valid_ciphertext(client: Client) -> None:
