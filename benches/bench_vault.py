@@ -1,178 +1,126 @@
-"""Compares the Transit door with Vault, under the same `wrk` script.
+"""Compares the Transit door with Vault's, and with that of another release, under the same loads.
 
 Vault has raft storage and an audit file. Quorate has five nodes with a threshold of three, a coordinator and
-the gateway. All run on loopback without TLS to `wrk`. The two sides alternate, so that a drift of the machine
-affects both. With `--baseline`, the programs of another release take the place of Vault.
-`vault` (conda-forge) and `wrk` (Debian) must be on PATH.
+the gateway. All run on loopback without TLS to the callers. The sides alternate, so that a drift of the
+machine affects all. Rates and processor times are for one item, and those of the five nodes are added up.
+`vault` (conda-forge) and `wrk` (Debian) must be on PATH. Exits with 1 if a call has failed.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import dataclasses
-import json
-import os
-import re
-import statistics
-import tempfile
-from collections.abc import Iterator
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
-from unittest import mock
+from typing import NamedTuple
 
-from harness import Cluster, Launcher, Server, eventually, free_port, program, run
-from transit_client import TOKEN, Transit, b64, start_gateway
-
-MESSAGE = b64(bytes(64))
-# More contexts than calls in flight, so that no two of those share one.
-CONTEXTS = [b64(b"record %d" % number) for number in range(256)]
-# wrk's script, which sends these bodies in turn.
-SCRIPT = """
-local bodies, requests, sent = {{ {bodies} }}, {{}}, 0
-init = function()
-  wrk.headers["X-Vault-Token"] = "{token}"
-  for at, body in ipairs(bodies) do requests[at] = wrk.format("POST", nil, nil, body) end
-end
-request = function()
-  sent = sent + 1
-  return requests[sent % #requests + 1]
-end
-"""
+from harness import program
+from transit_loads import BATCH, CREATIONS_AT_ONCE, Load, batches, creations, records, singles, tenants
+from transit_rounds import alternate, measure, memory, print_ratio
+from transit_sides import Side, new_launcher, start_quorate, start_vault
 
 
 class Row(NamedTuple):
-    path: str
+    title: str
     at_once: int
-    has_contexts: bool = False
+    prepare: Callable[[Side, int], Load]
 
 
-ROWS = {
-    "decrypt-alone": Row("decrypt/cipher", 1),
-    "decrypt": Row("decrypt/cipher", 64),
-    "encrypt": Row("encrypt/cipher", 64),
-    "sign": Row("sign/signer", 16),
-    "decrypt-records": Row("decrypt/records", 64, has_contexts=True),
-    "encrypt-records": Row("encrypt/records", 64, has_contexts=True),
+CONCURRENT = {
+    "decrypt-records": Row("decrypt, a context for each record", 64, partial(records, "decrypt")),
+    "encrypt-records": Row("encrypt, a context for each record", 64, partial(records, "encrypt")),
+    "decrypt-batch": Row(f"decrypt {BATCH} items, each with its own context", 4, batches),
+    "sign": Row("sign with Ed25519", 16, partial(singles, "sign", [("signer", {})])),
+    "decrypt": Row("decrypt", 64, partial(singles, "decrypt", [("cipher", {})])),
+    "encrypt": Row("encrypt", 64, partial(singles, "encrypt", [("cipher", {})])),
+    # It comes last, so that its keys weigh on no other row.
+    "create": Row("create a key", CREATIONS_AT_ONCE, creations),
 }
-
-
-@dataclasses.dataclass
-class Side:
-    name: str
-    transit: Transit
-    servers: list[Server]
-    script: Path
-
-    def body(self, path: str, **fields: str) -> dict[str, Any]:
-        operation, key = path.split("/")
-        if operation == "decrypt":
-            sealed = self.transit.write(f"encrypt/{key}", plaintext=MESSAGE, **fields)
-            return {"ciphertext": sealed["ciphertext"], **fields}
-        return {"plaintext" if operation == "encrypt" else "input": MESSAGE, **fields}
-
-    def prepare(self, row: Row) -> None:
-        fields = [{"context": context} for context in CONTEXTS] if row.has_contexts else [{}]
-        bodies = ", ".join(f"[[{json.dumps(self.body(row.path, **each))}]]" for each in fields)
-        self.script.write_text(SCRIPT.format(bodies=bodies, token=TOKEN))
-
-    def processor_seconds(self) -> float:
-        stats = (Path(f"/proc/{s.process.pid}/stat").read_text() for s in self.servers if s.process)
-        # Fields 14 and 15 of proc_pid_stat(5), counted from the end of the name.
-        ticks = sum(int(field) for stat in stats for field in stat.rsplit(")")[-1].split()[11:13])
-        return ticks / os.sysconf("SC_CLK_TCK")
-
-    def measure(self, row: Row, seconds: int) -> tuple[float, float]:
-        """Returns the requests a second, and the milliseconds of processor time for each."""
-        options = ("-t1", f"-c{row.at_once}", f"-d{seconds}s", "--timeout=30s", "-s", self.script)
-        before = self.processor_seconds()
-        report = run(program("wrk"), *options, f"{self.transit.url}/v1/transit/{row.path}").stdout.decode()
-        worked = self.processor_seconds() - before
-        assert "Non-2xx" not in report and "Socket errors" not in report, report
-        found = re.search(r"(\d+) requests in .*Requests/sec: *([\d.]+)", report, re.DOTALL)
-        assert found, report
-        return float(found[2]), 1000 * worked / max(int(found[1]), 1)
-
-
-def start_vault(launch: Launcher) -> Side:
-    port, peers = free_port(), free_port()
-    (launch.path / "raft").mkdir()
-    config = launch.path / "vault.json"
-    listener = {"address": f"127.0.0.1:{port}", "cluster_address": f"127.0.0.1:{peers}", "tls_disable": True}
-    settings = {
-        "storage": {"raft": {"path": str(launch.path / "raft"), "performance_multiplier": "1"}},
-        "listener": [{"tcp": listener}],
-        "api_addr": f"http://127.0.0.1:{port}",
-        "cluster_addr": f"https://127.0.0.1:{peers}",
-        "disable_mlock": True,
-    }
-    config.write_text(json.dumps(settings))
-    vault = Transit(launch.server(program("vault"), "server", f"-config={config}", endpoint=port))
-    secrets = vault.request("PUT", "/sys/init", {"secret_shares": 1, "secret_threshold": 1}).json()
-    vault.request("PUT", "/sys/unseal", {"key": secrets["keys"][0]}).raise_for_status()
-    eventually(lambda: vault.request("GET", "/sys/health").status_code == 200)
-    vault.request("PUT", "/auth/token/create", {"id": TOKEN}, secrets["root_token"]).raise_for_status()
-    vault.write("/sys/audit/file", type="file", options={"file_path": str(launch.path / "audit.log")})
-    vault.write("/sys/mounts/transit", type="transit")
-    vault.write("keys/cipher")
-    vault.write("keys/records", derived=True)
-    vault.write("keys/signer", type="ed25519")
-    return Side("Vault", vault, [vault.server], launch.path / "vault.lua")
+ROWS = {
+    name + suffix: row._replace(at_once=at_once)
+    for name, row in CONCURRENT.items()
+    for suffix, at_once in (("", row.at_once), ("-alone", 1))
+}
+ONE_KEY = ROWS["decrypt-records"]
+RATIOS = {"Vault": "share of Vault's rate", "baseline": "ratio to the baseline"}
 
 
 @contextlib.contextmanager
-def new_launcher() -> Iterator[Launcher]:
-    with tempfile.TemporaryDirectory(prefix="quorate-") as path:
-        launch = Launcher(Cluster(Path(path) / "cluster", nodes=5, threshold=3), Path(path))
-        try:
-            yield launch
-        finally:
-            launch.kill()
-            launch.cluster.kill()
+def noting(failures: list[str], what: str) -> Iterator[None]:
+    """Lets a long run go on after a failed call."""
+    try:
+        yield
+    except (RuntimeError, OSError) as failure:
+        failures.append(what)
+        print(f"  {what} FAILED: {type(failure).__name__}: {failure}", flush=True)
 
 
-def start_quorate(launch: Launcher, purpose: str, name: str = "Quorate") -> Side:
-    cluster = launch.cluster
-    cluster.start()
-    cluster.create_key(purpose, "cipher")
-    cluster.create_key(purpose, "records")
-    cluster.create_key("sign", "signer")
-    gateway = start_gateway(launch)
-    servers = [gateway.server, cluster.coordinator, *cluster.nodes.values()]
-    return Side(name, gateway, servers, launch.path / "quorate.lua")
+def compare(sides: Sequence[Side], row: Row, seconds: int, rounds: int) -> None:
+    samples = alternate({side.name: row.prepare(side, row.at_once) for side in sides}, seconds, rounds)
+    for other, what in RATIOS.items():
+        if other in samples:
+            print_ratio(what, samples["Quorate"], samples[other])
 
 
-def compare(other: Side, quorate: Side, row: Row, seconds: int, rounds: int) -> None:
-    for side in (other, quorate):
-        side.prepare(row)
-        side.measure(row, 1)
-    pairs = [(other.measure(row, seconds), quorate.measure(row, seconds)) for _ in range(rounds)]
-    print(f"{row.path.split('/')[0]}, {row.at_once} at once{', a context each' if row.has_contexts else ''}")
-    for at, side in enumerate((other, quorate)):
-        rate, cpu = (statistics.median(pair[at][field] for pair in pairs) for field in (0, 1))
-        print(f"  {side.name:8}{rate:6.0f} a second, {cpu:.3f} ms of processor time each")
-    shares = [ours[0] / theirs[0] for theirs, ours in pairs]
-    print(f"  share   {statistics.median(shares):6.2f} ({min(shares):.2f} to {max(shares):.2f})", flush=True)
+def many_keys(quorate: Side, options: argparse.Namespace, failures: list[str]) -> None:
+    """The load with one key runs twice, because keys may cost something even while they are idle."""
+    print(f"{ONE_KEY.title}, over {options.keys} keys, {ONE_KEY.at_once} at once", flush=True)
+    one = ONE_KEY.prepare(quorate.with_mandate(), ONE_KEY.at_once)
+    before = alternate({"one key, before": one}, options.seconds, options.rounds)
+    many = tenants(options.keys, quorate, ONE_KEY.at_once)
+    with noting(failures, "many keys"):
+        measure(many, options.seconds)
+        samples = alternate({"one key": one, "many keys": many}, options.seconds, options.rounds)
+        print_ratio("ratio to one key", samples["many keys"], samples["one key"])
+        print_ratio("ratio to one key, before", samples["many keys"], before["one key, before"])
+    print(f"  resident: {memory(many.side)}", flush=True)
+    for minute in range(1, options.soak_minutes + 1):
+        with noting(failures, f"minute {minute}"):
+            rate = measure(many, 60).rate
+            print(f"  minute {minute:3}: {rate:6.0f} a second; {memory(many.side)}", flush=True)
 
 
-def main(seconds: int, rounds: int, purpose: str, rows: list[str], baseline: Path | None) -> None:
-    with contextlib.ExitStack() as running:
-        launch = running.enter_context(new_launcher())
-        if baseline is None:
-            other = start_vault(launch)
-        else:
-            with mock.patch("harness.BIN", baseline):
-                other = start_quorate(running.enter_context(new_launcher()), purpose, "baseline")
-        quorate = start_quorate(launch, purpose)
-        for name in rows:
-            compare(other, quorate, ROWS[name], seconds, rounds)
+def main(options: argparse.Namespace) -> list[str]:
+    """Returns the rows in which a call has failed."""
+    program("wrk")
+    failures: list[str] = []
+    with new_launcher() as launch:
+        quorate = start_quorate(launch, options.purpose)
+        with contextlib.ExitStack() as others:
+            sides = [quorate]
+            if options.rows and options.baseline:
+                earlier = others.enter_context(new_launcher(options.baseline))
+                sides.append(start_quorate(earlier, options.purpose, "baseline", options.baseline))
+            if options.rows and options.vault:
+                sides.append(start_vault(others.enter_context(new_launcher())))
+            for name in options.rows:
+                print(f"{name}: {ROWS[name].title}, {ROWS[name].at_once} at once", flush=True)
+                with noting(failures, name):
+                    compare(sides, ROWS[name], options.seconds, options.rounds)
+        if options.keys:
+            many_keys(quorate, options, failures)
+    return failures
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("--rows", nargs="*", choices=ROWS, default=list(ROWS), metavar="ROW", help=", ".join(ROWS))
+    add("--seconds", type=int, default=3, help="length of each measurement")
+    add("--rounds", type=int, default=3, help="measurements of each side in a row")
+    add("--purpose", choices=("wrap", "decrypt"), default="wrap", help="of the rows' cipher keys")
+    add("--baseline", type=Path, help="absolute path of another release's programs")
+    add("--no-vault", dest="vault", action="store_false", help="leaves Vault out")
+    add("--keys", type=int, default=0, help="afterwards runs decrypt-records over so many cached keys")
+    add("--soak-minutes", type=int, default=0, help="keeps the load of --keys up, and prints the memory")
+    options = parser.parse_args()
+    if options.soak_minutes and not options.keys:
+        parser.error("--soak-minutes needs --keys")
+    return options
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=int, default=3, help="length of each measurement")
-    parser.add_argument("--rounds", type=int, default=3, help="pairs of measurements")
-    parser.add_argument("--purpose", choices=("wrap", "decrypt"), default="wrap", help="of the cipher key")
-    parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS))
-    parser.add_argument("--baseline", type=Path, help="absolute path of another release's programs")
-    main(**vars(parser.parse_args()))
+    if failed := main(parse()):
+        sys.exit(f"calls failed in: {', '.join(failed)}")

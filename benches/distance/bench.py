@@ -20,6 +20,7 @@ from background import idle, news
 from clouds import clouds
 from cluster import SERVERS, Cluster
 from outages import outage, silence
+from records import records
 from report import Report
 from soak import soak
 from speed import load, orders, uses
@@ -28,6 +29,7 @@ PARTS: dict[str, Callable[..., None]] = {
     "uses": uses,
     "orders": orders,
     "load": load,
+    "records": records,
     "clouds": clouds,
     "silence": silence,
     "outage": outage,

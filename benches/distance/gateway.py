@@ -35,6 +35,19 @@ def start_door(cluster: Cluster, door: str) -> int:
     return port
 
 
+def post_json(port: int, path: str, body: object, headers: Mapping[str, str] | None = None) -> Any:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=150)) as line:
+        try:
+            line.request("POST", path, json.dumps(body), headers or {})
+            reply = line.getresponse()
+            text = reply.read().decode()
+        except OSError as error:
+            raise Failed(str(error)) from None
+    if reply.status >= 300:
+        raise Failed(f"HTTP {reply.status}: {text[:400].strip()}")
+    return json.loads(text or "{}")
+
+
 class Gateway:
     """With `prefix`, it creates keys under that mandate."""
 
@@ -52,16 +65,7 @@ class Gateway:
         self._cluster.stop(self.name, how=signal.SIGKILL)
 
     def post(self, path: str, **body: object) -> Any:
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self._port, timeout=150)) as line:
-            try:
-                line.request("POST", f"/v1/transit/{path}", json.dumps(body), {"X-Vault-Token": self._token})
-                reply = line.getresponse()
-                text = reply.read().decode()
-            except OSError as error:
-                raise Failed(str(error)) from None
-        if reply.status >= 300:
-            raise Failed(f"HTTP {reply.status}: {text[:400].strip()}")
-        return json.loads(text or "{}").get("data")
+        return post_json(self._port, f"/v1/transit/{path}", body, {"X-Vault-Token": self._token}).get("data")
 
     def batch(self, path: str, items: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:
         results: list[dict[str, str]] = self.post(path, batch_input=items)["batch_results"]

@@ -1,0 +1,69 @@
+"""A page of records, each with its own key and context, opened in one call."""
+
+import os
+from statistics import median
+from typing import NamedTuple
+
+from cluster import Cluster
+from gateway import b64, post_json, start_door
+from keys import make_keys, warm_up
+from report import Report, each_turn
+from waiting import Action, Failed, together
+
+# The limit in trips, for the median of so many calls.
+PAGE, CALLS = 1.5, 15
+
+
+class Record(NamedTuple):
+    plaintext: bytes
+    context: dict[str, str]
+    ciphertext: bytes
+
+
+def records(cluster: Cluster, report: Report, count: int = 100) -> None:
+    """So many records of as many warm keys in one batch. Needs the package `quorate` with its engine."""
+    keys = [f"tenant{i}" for i in range(count)]
+    make_keys(cluster, keys)
+
+    def seal(key: str) -> Record:
+        plaintext = os.urandom(32)
+        ciphertext = cluster.client(f"encrypt --key {key} --context record=of-{key}", plaintext)
+        return Record(plaintext, {"record": f"of-{key}"}, ciphertext)
+
+    page = together(seal, keys, 4)
+    cluster.spread()
+    cluster.settle()
+    for what, opener in {"api gateway": _through_gateway, "Python": _in_python}.items():
+        open_page = opener(cluster, page)
+        # A failure shows at once here, where `warm_up` would repeat the call.
+        open_page()
+        warm_up(open_page)
+        report.trips(f"{count} records of {count} keys, {what}", each_turn(open_page), CALLS, PAGE, median)
+
+
+def _through_gateway(cluster: Cluster, page: list[Record]) -> Action:
+    port = start_door(cluster, "api")
+    items = [{"ciphertext": b64(record.ciphertext), "context": record.context} for record in page]
+
+    def open_page() -> None:
+        results = post_json(port, "/v1/decrypt-each", {"items": items})["results"]
+        for record, result in zip(page, results, strict=True):
+            if (result.get("response") or {}).get("plaintext") != b64(record.plaintext):
+                raise Failed(f"{record.context}: {result}")
+
+    return open_page
+
+
+def _in_python(cluster: Cluster, page: list[Record]) -> Action:
+    # The other parts run without this package.
+    from quorate import Client
+
+    client = Client.open(cluster.folder / "c" / "client")
+    items = [(record.ciphertext, record.context) for record in page]
+
+    def open_page() -> None:
+        for record, result in zip(page, client.decrypt_each(items), strict=True):
+            if result != record.plaintext:
+                raise Failed(f"{record.context}: {result!r}")
+
+    return open_page
