@@ -8,6 +8,8 @@
 //! The transcript is Quorate's own ([`crate::hash`]) and not that of RFC 9497. Answers of a VOPRF
 //! have the RFC's proof ([`crate::voprf`]).
 
+pub mod joint;
+
 use crate::{
     group::{EncodedPoint, PointBytes, decode_scalar, encode_point},
     hash::{Label, hash, hash_to_scalar},
@@ -144,13 +146,25 @@ pub fn prove_encoded(
     outputs: &[EncodedPoint],
     rng: &mut impl CryptoRng,
 ) -> Result<Proof, DleqError> {
+    prove_bytes(context, secret, public, inputs, &encodings(outputs), rng)
+}
+
+/// The prover only hashes the outputs and `public`, so it need not decode the former.
+fn prove_bytes(
+    context: &[u8],
+    secret: &SecretScalar,
+    public: &EncodedPoint,
+    inputs: &[EncodedPoint],
+    outputs: &[PointBytes],
+    rng: &mut impl CryptoRng,
+) -> Result<Proof, DleqError> {
     check_lengths(inputs.len(), outputs.len())?;
     let seed = statement_seed(context, public, inputs, outputs);
     // M = Σ w_i·C_i; Z = k·M, which saves the sum over the outputs
     let (m, m_bytes) = composite(&weights(&seed, inputs.len()), inputs);
     let z_bytes = match outputs {
         // The only weight is 1, so the caller has computed Z already.
-        [single] => *single.bytes(),
+        [single] => *single,
         _ => encode_point(&(m * secret.expose())),
     };
 
@@ -179,9 +193,20 @@ pub fn verify_encoded(
     outputs: &[EncodedPoint],
     proof: &Proof,
 ) -> Result<(), DleqError> {
+    verify_scaled(context, (&Scalar::ONE, public), inputs, outputs, proof)
+}
+
+/// Verifies a proof for the public value `P = factor·public`. `context` must bind the factor.
+fn verify_scaled(
+    context: &[u8],
+    (factor, public): (&Scalar, &EncodedPoint),
+    inputs: &[EncodedPoint],
+    outputs: &[EncodedPoint],
+    proof: &Proof,
+) -> Result<(), DleqError> {
     check_lengths(inputs.len(), outputs.len())?;
     // Each weight depends on all pairs, so a prover cannot choose errors that cancel.
-    let seed = statement_seed(context, public, inputs, outputs);
+    let seed = statement_seed(context, public, inputs, &encodings(outputs));
     let w = weights(&seed, inputs.len());
     // M = Σ w_i·C_i; Z = Σ w_i·D_i
     let (m, m_bytes) = composite(&w, inputs);
@@ -189,7 +214,7 @@ pub fn verify_encoded(
 
     let Proof { challenge: c, response: s } = proof;
     // A = s·B + c·P; Ā = s·M + c·Z
-    let a = RistrettoPoint::vartime_double_scalar_mul_basepoint(c, public.point(), s);
+    let a = RistrettoPoint::vartime_double_scalar_mul_basepoint(&(c * factor), public.point(), s);
     let a_bar = RistrettoPoint::vartime_multiscalar_mul([s, c], [m, z]);
     // The proof omits A and Ā. Only the prover's own values hash back to c.
     if challenge(&seed, &m_bytes, &z_bytes, &a, &a_bar) == *c {
@@ -204,7 +229,7 @@ fn statement_seed(
     context: &[u8],
     public: &EncodedPoint,
     inputs: &[EncodedPoint],
-    outputs: &[EncodedPoint],
+    outputs: &[PointBytes],
 ) -> [u8; 64] {
     hash(
         Label::DLEQ_SEED,
@@ -212,8 +237,9 @@ fn statement_seed(
             context,
             RISTRETTO_BASEPOINT_COMPRESSED.as_bytes(),
             public.bytes(),
-            &join(inputs),
-            &join(outputs),
+            // Every encoding has 32 bytes, so the concatenation is unambiguous.
+            encodings(inputs).as_flattened(),
+            outputs.as_flattened(),
         ],
     )
 }
@@ -260,9 +286,8 @@ fn challenge(
     hash_to_scalar(Label::DLEQ_CHALLENGE, &[seed, m, z, &a, &a_bar])
 }
 
-fn join(points: &[EncodedPoint]) -> Vec<u8> {
-    // Every encoding has 32 bytes, so the concatenation is unambiguous.
-    points.iter().flat_map(|p| *p.bytes()).collect()
+fn encodings(points: &[EncodedPoint]) -> Vec<PointBytes> {
+    points.iter().map(|point| *point.bytes()).collect()
 }
 
 fn check_lengths(inputs: usize, outputs: usize) -> Result<(), DleqError> {

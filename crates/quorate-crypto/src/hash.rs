@@ -156,6 +156,8 @@ labels! {
     DLEQ_SEED = "dleq/seed.";
     /// DLEQ: one weight of a batch.
     DLEQ_WEIGHT = "dleq/weight.";
+    /// DLEQ: context of a joint proof, with the divisor of its partials.
+    DLEQ_JOINT = "dleq/joint.";
     /// Dealing: the statement that all proofs and sealed values of a dealing bind.
     DEALING_STATEMENT = "dealing/statement.";
     /// Dealing: proof of knowledge of the constant term.
@@ -226,6 +228,10 @@ labels! {
     ANSWER_INFO = "answer/info.";
     /// HPKE: exporter context of the key that seals answers.
     ANSWER_KEY = "answer/key.";
+    /// HPKE: associated data of the answers to a bundle of requests.
+    ANSWER_BUNDLE = "answer/bundle.";
+    /// Hash of a capsule, which names a session under ML-KEM.
+    ANSWER_SESSION = "answer/session.";
     /// HPKE: info string of a share that is sealed to the recipient of an exported key.
     EXPORT_INFO = "export/info.";
     /// Hash of a roster that is not the genesis roster.
@@ -252,6 +258,8 @@ labels! {
     CUSTODY_CHALLENGE = "custody/challenge.";
     /// Hash of a request's head.
     REQUEST_HASH = "request/hash.";
+    /// Hash of the requests that a joint proof covers.
+    REQUEST_LIST = "request/list.";
     /// The hash by which a page refers to a query for uses.
     USE_QUERY = "use/query.";
     /// The identifier of an export among the uses of a key.

@@ -5,7 +5,7 @@
 
 mod session;
 
-pub use session::{OpeningSession, SealingSession};
+pub use session::{OpeningSession, SealingSession, session_name};
 
 use crate::{
     IdentityKey, SecretBytes,

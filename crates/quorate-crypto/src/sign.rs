@@ -73,9 +73,10 @@ impl PublicKey {
         signature: &Signature,
     ) -> Result<(), SignatureError> {
         let input = signed_input(label, fingerprint, bytes);
-        let hash = self.memo_key(signature, &input);
+        // Requests rarely come twice, and would push out the signatures that do.
+        let hash = (label != Label::SIG_REQUEST).then(|| self.memo_key(signature, &input));
         // The hash covers label and cluster too, so a hit is never from another purpose.
-        if VERIFIED.get(&hash).is_some() {
+        if hash.is_some_and(|hash| VERIFIED.get(&hash).is_some()) {
             return Ok(());
         }
         let signature = ed25519_dalek::Signature::from_bytes(&signature.0);
@@ -83,7 +84,9 @@ impl PublicKey {
             return Err(SignatureError::Mismatch);
         }
         // Invalid signatures are verified again each time.
-        VERIFIED.put(hash, ());
+        if let Some(hash) = hash {
+            VERIFIED.put(hash, ());
+        }
         Ok(())
     }
 

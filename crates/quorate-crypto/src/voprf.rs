@@ -68,6 +68,12 @@ pub const MAX_INPUTS: usize = MAX_BATCH - 1;
 pub struct BlindedElement(EncodedPoint);
 
 impl BlindedElement {
+    /// Returns the point, for a joint proof.
+    #[must_use]
+    pub const fn encoded(&self) -> EncodedPoint {
+        self.0
+    }
+
     /// Decodes an element strictly.
     ///
     /// # Errors

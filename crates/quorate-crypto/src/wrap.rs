@@ -84,6 +84,14 @@ pub struct Scope<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrapPoint(EncodedPoint);
 
+impl WrapPoint {
+    /// Returns the point, for a joint proof.
+    #[must_use]
+    pub const fn encoded(&self) -> EncodedPoint {
+        self.0
+    }
+}
+
 /// A wrapping whose partials are to be combined.
 #[derive(Clone, Copy, Debug)]
 pub struct Wrapping<'a> {

@@ -196,10 +196,8 @@ fn signature_needs_exactly_its_sets_shares() {
     assert_eq!(refused, Err(AggregateError::Signers { expected: 2, got: 1 }));
 }
 
-/// No commitment may be the identity, of small order, of mixed order, or non-canonical.
-#[test]
-fn bad_commitments_and_public_keys_are_refused() {
-    let good = ED25519_BASEPOINT_POINT.compress().0;
+/// Returns the identity, and points of small order, of mixed order, or with a second encoding.
+fn bad_points() -> Vec<[u8; 32]> {
     let mut bad: Vec<[u8; 32]> = EIGHT_TORSION.iter().map(|t| t.compress().0).collect();
     bad.extend(EIGHT_TORSION[1..].iter().map(|t| (ED25519_BASEPOINT_POINT + t).compress().0));
     for low in 0xed..=0xff_u8 {
@@ -212,8 +210,48 @@ fn bad_commitments_and_public_keys_are_refused() {
     let mut minus_zero = [0; 32];
     (minus_zero[0], minus_zero[31]) = (1, 0x80);
     bad.push(minus_zero);
+    bad
+}
+
+#[test]
+fn no_hint_changes_a_verdict() {
+    let (_, drawn) = commit(&Shared::of(2, &[1, 2]).key(1), b"", &mut rand::rng());
+    let pair = |halves: [[u8; 32]; 2]| -> [u8; 64] { halves.concat().try_into().unwrap() };
+    let (good, hint) = (drawn.to_bytes().as_chunks().0[0], drawn.hints().unwrap().as_chunks().0[0]);
+    let decode = |bytes| curve25519_dalek::edwards::CompressedEdwardsY(bytes).decompress().unwrap();
+    let with_torsion = |bytes| EIGHT_TORSION.map(|t| (decode(bytes) + t).compress().0);
+    let points = [&bad_points()[..], &with_torsion(good)].concat();
+    let hints = [&bad_points()[..], &with_torsion(hint), &with_torsion(good)].concat();
+    for point in points {
+        for at in [0, 1] {
+            let mut halves = [good; 2];
+            halves[at] = point;
+            let verdict = NonceCommitments::from_bytes(&pair(halves));
+            for offered in &hints {
+                let mut offers = [hint; 2];
+                offers[at] = *offered;
+                let hinted = NonceCommitments::from_hinted(&pair(halves), Some(&pair(offers)));
+                assert_eq!(hinted, verdict, "{point:02x?} with {offered:02x?}");
+            }
+        }
+    }
+}
+
+/// Only the path without a check of prime order keeps the hints.
+#[test]
+fn right_hints_are_used_and_passed_on() {
+    let (_, drawn) = commit(&Shared::of(2, &[1, 2]).key(1), b"", &mut rand::rng());
+    let read = |hints| NonceCommitments::from_hinted(drawn.to_bytes(), Some(&hints)).unwrap();
+    assert_eq!(read(drawn.hints().unwrap()).hints(), drawn.hints());
+    assert_eq!((read([0; 64]), read([0; 64]).hints()), (drawn, None));
+}
+
+/// No commitment may be the identity, of small order, of mixed order, or non-canonical.
+#[test]
+fn bad_commitments_and_public_keys_are_refused() {
+    let good = ED25519_BASEPOINT_POINT.compress().0;
     let signature = [0; SIGNATURE_LEN];
-    for point in bad {
+    for point in bad_points() {
         for halves in [[point, good], [good, point], [point, point]] {
             let bytes: [u8; 64] = halves.concat().try_into().unwrap();
             assert_eq!(NonceCommitments::from_bytes(&bytes), Err(CommitmentsFault), "{point:02x?}");

@@ -3,6 +3,7 @@
 use super::{
     border::{Rng06, SigningCommitments, SigningNonces, hedged},
     round2::KeyShare,
+    suite::Point,
 };
 use frost_core::round1::NonceCommitment;
 use rand_core::CryptoRng;
@@ -107,6 +108,32 @@ impl NonceCommitments {
             NonceCommitment::deserialize(binding).map_err(|_| CommitmentsFault)?,
         );
         Ok(Self { points, bytes: *bytes })
+    }
+
+    /// Decodes like [`Self::from_bytes`], with the same verdict. Right [hints](Self::hints) save the
+    /// checks of prime order, and wrong ones are ignored. Hints are Quorate's own, not RFC 9591's.
+    ///
+    /// # Errors
+    /// [`CommitmentsFault`] for an invalid point.
+    pub fn from_hinted(
+        bytes: &[u8; COMMITMENTS_LEN],
+        hints: Option<&[u8; COMMITMENTS_LEN]>,
+    ) -> Result<Self, CommitmentsFault> {
+        let halves = |pair: &[u8; COMMITMENTS_LEN]| [0, 1].map(|at| pair.as_chunks().0[at]);
+        let Some(points) = hints.and_then(|hints| Point::from_hints(halves(bytes), halves(hints)))
+        else {
+            return Self::from_bytes(bytes);
+        };
+        let [hiding, binding] = points.map(NonceCommitment::new);
+        Ok(Self { points: SigningCommitments::new(hiding, binding), bytes: *bytes })
+    }
+
+    /// Returns the encodings of `D_i/8` and `E_i/8`, if this process has drawn the pair or was given
+    /// them. Anybody can compute them from the commitments, so they reveal nothing.
+    #[must_use]
+    pub fn hints(&self) -> Option<[u8; COMMITMENTS_LEN]> {
+        let hints = [self.points.hiding().value().hint?.0, self.points.binding().value().hint?.0];
+        hints.as_flattened().try_into().ok()
     }
 
     /// Returns the encoding: hiding ‖ binding.

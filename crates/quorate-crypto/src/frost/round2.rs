@@ -9,12 +9,11 @@ use super::{
 use crate::{
     index::{ShareIndex, Threshold},
     secret::SecretScalar,
-    sharing::Commitments,
+    sharing::{Commitments, lagrange_at_zero},
 };
 use curve25519_dalek::{EdwardsPoint, Scalar, traits::VartimeMultiscalarMul};
 use frost_core::{
-    BindingFactorList, challenge, compute_binding_factor_list, derive_interpolating_value,
-    round2::compute_signature_share,
+    BindingFactorList, challenge, compute_binding_factor_list, round2::compute_signature_share,
 };
 use std::{collections::BTreeMap, fmt};
 
@@ -211,14 +210,17 @@ pub fn sign(
         let expected = key.threshold.get();
         return Err(SignError::TooFew { expected, got: set.signers.len() });
     }
-    share(&nonces, set, &key.package).ok_or(SignError::Degenerate)
+    share(&nonces, set, key).ok_or(SignError::Degenerate)
 }
 
 /// Takes the steps of `frost_core::round2::sign` that follow its checks.
-fn share(nonces: &NoncePair, set: &SigningSet, key: &KeyPackage) -> Option<[u8; SHARE_LEN]> {
+fn share(nonces: &NoncePair, set: &SigningSet, key: &KeyShare) -> Option<[u8; SHARE_LEN]> {
+    let KeyShare { index, package: key, .. } = key;
     let (factors, point) = set.bind(key.verifying_key())?;
     let factor = factors.get(key.identifier())?.clone();
-    let lambda = derive_interpolating_value(key.identifier(), &set.package).ok()?;
+    // `frost-core` would invert for each signature. These coefficients are cached.
+    let signers: Vec<ShareIndex> = set.signers().collect();
+    let lambda = lagrange_at_zero(&signers).ok()?[signers.binary_search(index).ok()?];
     // This fails if `R` is the identity.
     let challenge = challenge(&point, key.verifying_key(), set.message()).ok()?;
     let share = compute_signature_share(nonces.expose(), factor, lambda, key, challenge);

@@ -12,7 +12,10 @@ use curve25519_dalek::{
 };
 use frost_core::{Ciphersuite, Field, FieldError, Group, GroupError};
 use sha2::{Digest, Sha512};
-use std::ops::{Add, Mul, Sub};
+use std::{
+    ops::{Add, Mul, Sub},
+    sync::LazyLock,
+};
 use zeroize::Zeroizing;
 
 const CONTEXT: &str = "FROST-ED25519-SHA512-v1";
@@ -21,16 +24,41 @@ const CONTEXT: &str = "FROST-ED25519-SHA512-v1";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Suite;
 
-/// A point of the subgroup of prime order, with its encoding if that is known.
+/// The scalar `1/8`.
+static EIGHTH: LazyLock<Scalar> = LazyLock::new(|| Scalar::from(8_u8).invert());
+
+/// A point of the subgroup of prime order, with its encoding and its hint if those are known.
 #[derive(Clone, Copy)]
 pub(super) struct Point {
     pub(super) value: EdwardsPoint,
     encoding: Option<CompressedEdwardsY>,
+    /// The encoding of a point whose eightfold this one is.
+    pub(super) hint: Option<CompressedEdwardsY>,
+}
+
+impl Point {
+    /// Returns what [`Group::deserialize`] would for both encodings, if the hints prove that.
+    ///
+    /// The curve has order `8ℓ`, so `8·H` has no torsion, whatever point `H` is. It is encoded here
+    /// and compared with the given bytes, which are therefore canonical.
+    pub(super) fn from_hints(bytes: [[u8; 32]; 2], hints: [[u8; 32]; 2]) -> Option<[Self; 2]> {
+        let hints = hints.map(CompressedEdwardsY);
+        let values = [hints[0].decompress()?, hints[1].decompress()?].map(|h| h.mul_by_cofactor());
+        let encodings = EdwardsPoint::compress_batch(&values);
+        if encodings.map(|encoding| encoding.0) != bytes || values.iter().any(|v| v.is_identity()) {
+            return None;
+        }
+        Some([0, 1].map(|at| Self {
+            value: values[at],
+            encoding: Some(encodings[at]),
+            hint: Some(hints[at]),
+        }))
+    }
 }
 
 impl From<EdwardsPoint> for Point {
     fn from(value: EdwardsPoint) -> Self {
-        Self { value, encoding: None }
+        Self { value, encoding: None, hint: None }
     }
 }
 
@@ -68,8 +96,11 @@ impl Mul<Scalar> for Point {
             return (self.value * *factor).into();
         }
         // Such a product is a commitment, which is sent and hashed.
-        let value = EdwardsPoint::mul_base(&factor);
-        Self { value, encoding: Some(value.compress()) }
+        // Its hint (d/8)·B comes first, since three doublings then give d·B.
+        let hint = EdwardsPoint::mul_base(&Zeroizing::new(*factor * *EIGHTH));
+        let value = hint.mul_by_cofactor();
+        let [encoding, hint] = EdwardsPoint::compress_batch(&[value, hint]).map(Some);
+        Self { value, encoding, hint }
     }
 }
 
@@ -123,7 +154,7 @@ impl Group for Suite {
     }
 
     fn generator() -> Point {
-        Point { value: ED25519_BASEPOINT_POINT, encoding: Some(ED25519_BASEPOINT_COMPRESSED) }
+        Point { encoding: Some(ED25519_BASEPOINT_COMPRESSED), ..ED25519_BASEPOINT_POINT.into() }
     }
 
     fn serialize(point: &Point) -> Result<[u8; 32], GroupError> {
@@ -145,7 +176,7 @@ impl Group for Suite {
         if EdwardsPoint::vartime_double_scalar_mul_basepoint(&last, &value, &none) != -value {
             return Err(GroupError::InvalidNonPrimeOrderElement);
         }
-        Ok(Point { value, encoding: Some(encoding) })
+        Ok(Point { value, encoding: Some(encoding), hint: None })
     }
 }
 

@@ -1,7 +1,11 @@
 //! One capsule for all answers of a node to a client's process.
 
 use super::{Capsule, PublicKey, SecretKey, cipher, derive};
-use crate::{IdentityKey, SecretBytes, answer::nonce, hash::Label};
+use crate::{
+    IdentityKey, SecretBytes,
+    answer::nonce,
+    hash::{Label, hash32},
+};
 use chacha20poly1305::aead::Aead;
 use rand_core::CryptoRng;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,6 +69,12 @@ impl OpeningSession {
     pub fn open(&self, counter: u64, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         cipher(&self.0).decrypt(&nonce(counter).into(), sealed).ok().map(Zeroizing::new)
     }
+}
+
+/// Returns the name by which both sides refer to a session, in place of its capsule.
+#[must_use]
+pub fn session_name(capsule: &Capsule) -> [u8; 32] {
+    hash32(Label::ANSWER_SESSION, &[capsule])
 }
 
 fn session_key(secret: &SecretBytes<32>, capsule: &Capsule) -> SecretBytes<32> {

@@ -63,13 +63,17 @@ impl Divisor {
     /// Returns `s_i / Δ`, in constant time for the share.
     #[must_use]
     pub fn divide(self, share: &SecretScalar) -> SecretScalar {
-        let inverse = INVERSES.get(&self.get()).unwrap_or_else(|| {
+        SecretScalar::new(share.expose() * self.inverse())
+    }
+
+    /// Returns `1 / Δ`.
+    pub(crate) fn inverse(self) -> Scalar {
+        INVERSES.get(&self.get()).unwrap_or_else(|| {
             // 0 < Δ < 2⁶⁴ < ℓ, and ℓ is prime, so the inverse exists.
             let inverse = Scalar::from(self.get()).invert();
             INVERSES.put(self.get(), inverse);
             inverse
-        });
-        SecretScalar::new(share.expose() * inverse)
+        })
     }
 
     /// Returns the plain partial `Δ·V_i`; `None` if the bytes are not a valid point.

@@ -5,9 +5,10 @@ use super::{
 };
 use crate::{
     EncodedPoint, SecretBytes, SecretScalar, ShareIndex, Threshold,
-    dleq::Proof,
+    dleq::{DleqError, Proof, joint::Proved},
     group::PointBytes,
     sharing::{CombineError, combine_points},
+    tdh2::Divisor,
 };
 use curve25519_dalek::{RistrettoPoint, scalar::Scalar, traits::MultiscalarMul};
 use rand_core::CryptoRng;
@@ -22,7 +23,7 @@ pub struct Batch {
     elements: Vec<BlindedElement>,
 }
 
-/// A node's partials, all proved to be `s_i·B_j`. Only [`Batch::verify`] makes them.
+/// A node's partials, all proved to be `s_i·B_j`. Only a [`Batch`] makes them.
 #[derive(Clone)]
 pub struct VerifiedPartials(Zeroizing<Vec<RistrettoPoint>>);
 
@@ -88,6 +89,18 @@ impl Batch {
     ) -> Result<VerifiedPartials, PartialFault> {
         let outputs = verify(share_public, &self.elements, partials, proof)?;
         self.checked(&outputs)
+    }
+
+    /// Accepts one node's partials that a joint proof has covered, in place of the RFC's proof.
+    ///
+    /// # Errors
+    /// [`PartialFault`] if they are divided, or are those of other elements.
+    pub fn accept(&self, proved: &Proved) -> Result<VerifiedPartials, PartialFault> {
+        let is_own = proved.points.iter().eq(self.elements.iter().map(|element| &element.0));
+        if !is_own || proved.divisor != Divisor::ONE {
+            return Err(DleqError::Mismatch.into());
+        }
+        self.checked(&proved.partials)
     }
 
     /// Accepts partials with a valid proof, if the partial of the check element is the weighted sum
