@@ -2,10 +2,11 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 25] = [
+const FILES: [&str; 26] = [
     "audit",
     "authority",
     "board",
+    "bundles",
     "ceremony",
     "chain",
     "client",

@@ -5,6 +5,7 @@ pub mod audit;
 pub(crate) mod authority;
 pub(crate) mod backups;
 pub(crate) mod board;
+pub(crate) mod bundles;
 pub(crate) mod custody;
 pub(crate) mod distances;
 pub mod healthcheck;

@@ -11,7 +11,7 @@ use prometheus_client::{
     },
     registry::{Metric, Registry},
 };
-use quorate_rpc::{Fault, v1::EvaluateResponse};
+use quorate_rpc::Fault;
 use quorate_types::{Canaries, CanaryState, Millis};
 use std::{sync::Arc, time::Duration};
 
@@ -43,6 +43,7 @@ struct ByNode {
 pub struct Metrics {
     registry: Arc<Registry>,
     requests: Family<ByOutcome, Counter>,
+    pub(crate) bundles: Counter,
     latency: Histogram,
     reachable: Family<ByNode, Gauge>,
     alarms: Family<ByNode, Gauge>,
@@ -83,6 +84,7 @@ impl Default for Metrics {
         let latency = Histogram::new(exponential_buckets(0.000_5, 2.0, 14));
         Self {
             requests: table.add("requests", "Client requests by outcome"),
+            bundles: table.add("bundles", "Messages with several client requests, or with hints"),
             latency: table.add_with("request_seconds", "Latency of client requests", latency),
             reachable: table.add("node_reachable", "1 if the node answered its last call"),
             alarms: table.add("node_alarm", "1 if the node was rolled back or cloned"),
@@ -154,17 +156,12 @@ impl Table {
 
 impl Metrics {
     /// Counts a finished client request.
-    pub(crate) fn evaluated(
-        &self,
-        took: Duration,
-        result: &Result<EvaluateResponse, Fault>,
-        has_partials: bool,
-    ) {
-        let outcome = match result {
+    pub(crate) fn evaluated(&self, took: Duration, has_partials: Result<Option<bool>, &Fault>) {
+        let outcome = match has_partials {
             // One node's partials count as answered. Only the client knows if they suffice.
-            Ok(_) if has_partials => Ended::Answered,
-            Ok(r) if r.answers.is_empty() => Ended::Short,
-            Ok(_) => Ended::Refused,
+            Ok(Some(true)) => Ended::Answered,
+            Ok(Some(false)) => Ended::Refused,
+            Ok(None) => Ended::Short,
             Err(fault) if fault.kind == quorate_rpc::FaultKind::ResourceExhausted => Ended::Busy,
             Err(_) => Ended::Failed,
         };

@@ -1,6 +1,7 @@
 //! Relays a client's signed request to nodes and returns their answers.
 
 mod admission;
+pub(crate) mod bundle;
 
 use crate::{
     key::{KeyDirectory, records::Known},
@@ -12,7 +13,7 @@ use quorate_board::approvals::CLAIM_USE;
 use quorate_host::sync::lock;
 use quorate_quorum::carrier::signers_with_rounds;
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, Peer,
+    Deadline, Fault, FaultKind, Peer, Pipeline,
     dispatch::Turn,
     index,
     v1::{
@@ -38,9 +39,46 @@ pub(crate) struct Relay {
     pub(crate) admission: Admission,
 }
 
-/// A request on its way to the nodes.
-struct Errand {
-    message: Arc<NodeEvaluateRequest>,
+/// What the relay sends to a node: one request, or a bundle.
+trait Message: Send + Sync + 'static {
+    type Answer: Send + 'static;
+
+    fn send(
+        &self,
+        node: NodeIndex,
+        pipeline: &Pipeline,
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<Self::Answer, Fault>> + Send;
+
+    /// Returns the node that an answer names, and whether it has partials or only refusals. The
+    /// latter is `None` for an empty answer.
+    fn summary(answer: &Self::Answer) -> (u32, Option<bool>);
+}
+
+/// The nodes' answers, refusals among them, and the nodes that gave neither.
+type Relayed<M> = (Vec<<M as Message>::Answer>, Vec<NodeFailure>);
+
+impl Message for NodeEvaluateRequest {
+    type Answer = NodeAnswer;
+
+    async fn send(
+        &self,
+        _: NodeIndex,
+        pipeline: &Pipeline,
+        deadline: Deadline,
+    ) -> Result<NodeAnswer, Fault> {
+        pipeline.ask_node(self, deadline).await
+    }
+
+    fn summary(answer: &NodeAnswer) -> (u32, Option<bool>) {
+        let outcome = answer.outcome.as_ref();
+        (answer.node, outcome.map(|outcome| matches!(outcome, node_answer::Outcome::Sealed(_))))
+    }
+}
+
+/// A message on its way to the nodes.
+struct Errand<M = NodeEvaluateRequest> {
+    message: Arc<M>,
     demand: Demand,
     avoid: BTreeSet<u32>,
     /// The number of answers that the client wants; 0 for the threshold.
@@ -144,7 +182,8 @@ impl Relay {
     /// Asks the committee of the current epoch.
     async fn evaluate_at(&self, key: &Known, errand: &Errand) -> Result<EvaluateResponse, Fault> {
         let threshold = key.public().committee.threshold().as_usize();
-        self.ask_in_turn(self.members(key), threshold, errand).await
+        let (answers, failures) = self.ask_in_turn(self.members(key), threshold, errand).await?;
+        Ok(EvaluateResponse { answers, failures })
     }
 
     fn members(&self, key: &Known) -> Vec<NodeIndex> {
@@ -159,15 +198,16 @@ impl Relay {
         let nodes = self.nodes.all();
         // No threshold is known here, so the default is to ask all.
         let threshold = nodes.len();
-        self.ask_in_turn(nodes, threshold, errand).await
+        let (answers, failures) = self.ask_in_turn(nodes, threshold, errand).await?;
+        Ok(EvaluateResponse { answers, failures })
     }
 
-    async fn ask_in_turn(
+    async fn ask_in_turn<M: Message>(
         &self,
         members: Vec<NodeIndex>,
         threshold: usize,
-        errand: &Errand,
-    ) -> Result<EvaluateResponse, Fault> {
+        errand: &Errand<M>,
+    ) -> Result<Relayed<M>, Fault> {
         let Errand { demand, avoid, want, deadline, .. } = errand;
         let mut candidates = members.clone();
         candidates.retain(|node| !avoid.contains(&u32::from(node.get())));
@@ -178,21 +218,21 @@ impl Relay {
         let signers = if errand.has_other_signers { members.clone() } else { Vec::new() };
         let turn = self.admission.admit(members, threshold, lane, *demand, *deadline).await?;
         let response = self.ask(&candidates, want, &signers, errand, turn).await;
-        if has_partials(&response) {
+        if response.0.iter().any(|answer| M::summary(answer).1 == Some(true)) {
             self.admission.note_granted(*demand);
         }
         Ok(response)
     }
 
     /// Asks `want` of the `candidates`. A client that loses a signer can choose among `signers`.
-    async fn ask(
+    async fn ask<M: Message>(
         &self,
         candidates: &[NodeIndex],
         want: usize,
         signers: &[NodeIndex],
-        errand: &Errand,
+        errand: &Errand<M>,
         turn: Turn,
-    ) -> EvaluateResponse {
+    ) -> Relayed<M> {
         let (deadline, delay) = (errand.deadline, turn.expected_delay());
         let spare_nodes = candidates.len().saturating_sub(want);
         let turn = Arc::new(Mutex::new(Some(turn)));
@@ -219,10 +259,10 @@ impl Relay {
                         .ok_or_else(|| Fault::unavailable("the node has left the roster"))?;
                     let answer = tokio::select! {
                         biased;
-                        answer = pipeline.ask_node(&message, deadline) => answer?,
+                        answer = message.send(node, &pipeline, deadline) => answer?,
                         fault = loss => return Err(fault),
                     };
-                    let settled = settle(node, answer, &refusals);
+                    let settled = settle::<M>(node, answer, &refusals);
                     // A denied request still waits for a slow node, and must hold up no other.
                     if lock(&refusals).len() > spare_nodes {
                         *lock(&turn) = None;
@@ -239,11 +279,11 @@ impl Relay {
         // An unavailable node may have restarted, and needs a visit to leave quarantine.
         let unavailable = outcome.failures.iter().filter(|(_, f)| f.kind == FaultKind::Unavailable);
         self.nodes.request_visits(unavailable.map(|(node, _)| *node));
-        let mut answers: Vec<NodeAnswer> =
+        let mut answers: Vec<M::Answer> =
             outcome.answers.into_iter().map(|(_, answer)| answer).collect();
         // The pool counts refusals as failures, but the client needs them with their signatures.
         let refused = std::mem::take(&mut *lock(&refusals));
-        let deciders: BTreeSet<u32> = refused.iter().map(|r: &NodeAnswer| r.node).collect();
+        let deciders: BTreeSet<u32> = refused.iter().map(|refusal| M::summary(refusal).0).collect();
         answers.extend(refused);
         // A node that has refused must not be listed as failed too.
         let failures = (outcome.failures.into_iter())
@@ -251,7 +291,7 @@ impl Relay {
             .filter(|(node, _)| !deciders.contains(node))
             .map(|(node, fault)| NodeFailure { node, reason: fault.reason().to_owned() })
             .collect();
-        EvaluateResponse { answers, failures }
+        (answers, failures)
     }
 }
 
@@ -269,18 +309,19 @@ fn has_no_share(answer: &NodeAnswer) -> bool {
 
 /// Accepts a sealed answer. A refusal is saved for the client and returned as an error, so that the
 /// pool asks another node.
-fn settle(
+fn settle<M: Message>(
     node: NodeIndex,
-    answer: NodeAnswer,
-    refusals: &Mutex<Vec<NodeAnswer>>,
-) -> Result<NodeAnswer, Fault> {
+    answer: M::Answer,
+    refusals: &Mutex<Vec<M::Answer>>,
+) -> Result<M::Answer, Fault> {
+    let (named, has_partials) = M::summary(&answer);
     // The channel proves which node answered, and clients attribute answers by this field.
-    if index("node", answer.node).ok() != Some(node.get()) {
+    if index("node", named).ok() != Some(node.get()) {
         return Err(Fault::unavailable("the node answers in another's name"));
     }
-    match &answer.outcome {
-        Some(node_answer::Outcome::Sealed(_)) => Ok(answer),
-        Some(node_answer::Outcome::Refusal(_)) => {
+    match has_partials {
+        Some(true) => Ok(answer),
+        Some(false) => {
             lock(refusals).push(answer);
             Err(Fault::denied("the node refuses"))
         }

@@ -7,6 +7,7 @@ use crate::{
         audit::AuditService,
         authority::AuthorityService,
         backups::BackupsService,
+        bundles::BundlesService,
         custody::CustodyService,
         distances::DistancesService,
         history::HistoryService,
@@ -40,6 +41,7 @@ use quorate_rpc::{
         authority_server::AuthorityServer,
         backups_server::BackupsServer,
         board_server::BoardServer,
+        bundles_server::BundlesServer,
         custody_server::CustodyServer,
         distances_server::DistancesServer,
         history_server::HistoryServer,
@@ -314,6 +316,7 @@ pub(crate) fn serve<'a>(
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
         let releases = ReleasesServer::new(ReleasesService(Arc::clone(state)));
         let distances = DistancesServer::new(DistancesService(Arc::clone(state)));
+        let bundles = BundlesServer::new(BundlesService(Arc::clone(state)));
         let current = Arc::clone(state);
         let rooms =
             crate::rooms::Rooms::new(move |key| current.cluster().roster().is_operator(key));
@@ -325,6 +328,7 @@ pub(crate) fn serve<'a>(
             .add_service(&orders, releases.max_decoding_message_size(MAX_REQUEST_BYTES))
             .add_service(&requests, keys)
             .add_pipeline(&requests, KeysService(Arc::clone(state)))
+            .add_service(&requests, bundles.max_decoding_message_size(MAX_REQUEST_BYTES))
             .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
             .add_service(&requests, canaries)
             .add_service(&requests, bounded!(distances, MAX_REQUEST_BYTES))

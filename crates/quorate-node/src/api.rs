@@ -5,6 +5,7 @@
 
 mod authority;
 mod board;
+mod bundles;
 mod chains;
 mod cosigning;
 mod custody;

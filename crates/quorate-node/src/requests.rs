@@ -10,6 +10,7 @@
 
 mod batch;
 pub(crate) mod budgets;
+pub(crate) mod bundle;
 mod cards;
 mod decide;
 mod digests;
@@ -41,7 +42,7 @@ use crate::{
 };
 use budgets::Budgets;
 use cards::Cards;
-use quorate_crypto::PublicKey;
+use quorate_crypto::{PublicKey, answer::AnswerError};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{
     Answer, Decision, EpochName, Event, Format, Millis, Operation, PartialContext, Refusal,
@@ -112,6 +113,8 @@ pub(crate) struct Incoming {
     pub(crate) statements: Vec<Vec<u8>>,
     /// The number by which the caller wants the partials divided; 0 for none.
     pub(crate) divisor: u64,
+    /// Unsigned hints for the nonce commitments in the items, or none.
+    pub(crate) hints: Vec<u8>,
     /// The time after which the caller no longer waits.
     pub(crate) deadline: Instant,
 }
@@ -134,6 +137,8 @@ pub(crate) struct Answered {
 pub(crate) enum Reply {
     /// A `SealedAnswer` for the current epoch, and one for each other served epoch.
     Sealed(Vec<u8>, Vec<Vec<u8>>),
+    /// An answer under the seal of its bundle.
+    Bundled,
     /// A `SignedRefusal` without details.
     Refused(RefusalReason, Vec<u8>),
     /// A `SignedRefusal` and a `SignedRefusalDetail`.
@@ -144,7 +149,7 @@ impl Reply {
     /// Returns the label for metrics.
     pub(crate) fn outcome(&self) -> &'static str {
         match self {
-            Self::Sealed(..) => "granted",
+            Self::Sealed(..) | Self::Bundled => "granted",
             Self::Refused(reason, _) | Self::Unmet(reason, ..) => outcome_of(*reason),
         }
     }
@@ -259,6 +264,10 @@ fn log_vouched(
     vouched: Option<&Vouched>,
 ) -> Result<(), Fault> {
     let Some(Vouched { group, unlogged: Some(statement), .. }) = vouched else { return Ok(()) };
+    // Another request of the same batch may have come first.
+    if access.groups.knows(request.head.client, group, statement) {
+        return Ok(());
+    }
     access.local.log(Event::Vouched { statement: statement.clone() })?;
     // Cache it only now: a cached statement is not logged again.
     access.groups.remember(request.head.client, group.clone(), statement.clone());
@@ -285,7 +294,9 @@ fn evaluate(requests: &Requests, request: &Authentic, logged: &Logged) -> Result
     let Granted { key, task, seat, vouched, .. } = &logged.granted;
     let (epoch, words) = match task {
         Task::Partials(items) => return partials(requests, request, key, (items, seat)),
-        Task::Draw(order) => (order.epoch, signing::draw(&requests.keys, request, key, order)),
+        Task::Draw(order) => {
+            (order.epoch, signing::draw(&requests.keys, request, key, order).map(|drawn| drawn.0))
+        }
         Task::Sign(signing) => {
             (signing.epoch(), signing::sign(&requests.keys, request, key, signing))
         }
@@ -312,12 +323,14 @@ fn reply_with(
             answer.partials.zeroize();
             Ok(Reply::Sealed(sealed?, Vec::new()))
         }
-        // The log already shows the request as granted, so add that it failed.
-        Err(denial) => {
-            requests.local.log(request.event(Decision::Refused(denial.reason)))?;
-            Ok(refuse(&requests.local, request, &denial))
-        }
+        Err(denial) => refuse_after_all(&requests.local, request, &denial),
     }
+}
+
+/// Refuses a request that the log already shows as granted, and adds that it failed.
+fn refuse_after_all(local: &Local, request: &Authentic, denial: &Denial) -> Result<Reply, Fault> {
+    local.log(request.event(Decision::Refused(denial.reason)))?;
+    Ok(refuse(local, request, denial))
 }
 
 /// Answers under every epoch that is served.
@@ -385,7 +398,11 @@ fn seal(
     requests
         .sessions
         .seal(&head.client, &head.reply_key, subject, answer, requests.local.now())
-        .map_err(|e| Fault::invalid(format!("the answer cannot be sealed: {e}")))
+        .map_err(unsealable)
+}
+
+fn unsealable(error: AnswerError) -> Fault {
+    Fault::invalid(format!("the answer cannot be sealed: {error}"))
 }
 
 /// Returns the metrics label of a refusal.

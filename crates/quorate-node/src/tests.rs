@@ -7,6 +7,7 @@ mod backups;
 mod batches;
 mod board;
 mod budgets;
+mod bundles;
 mod canaries;
 mod ceremonies;
 mod chains;

@@ -17,6 +17,9 @@
 
 mod accept;
 mod admission;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod bundle;
 mod caller;
 mod channel;
 mod codec;

@@ -14,7 +14,7 @@ use crate::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, MAX_STREAMS, codec,
     distance::MAX_CALLS,
     timing,
-    v1::{self, keys_client::KeysClient, node_client::NodeClient},
+    v1::{self, bundles_client::BundlesClient, keys_client::KeysClient, node_client::NodeClient},
 };
 use prost::Message;
 use quorate_host::sync::lock;
@@ -49,6 +49,8 @@ struct State {
     answered_at: Option<Instant>,
     /// The start of the last attempt to open a stream, unless it has succeeded.
     tried_at: Option<Instant>,
+    /// The time at which the peer has turned out to know no bundles.
+    lacked_bundles_at: Option<Instant>,
 }
 
 impl Pipeline {
@@ -91,7 +93,7 @@ impl Pipeline {
             let mut node = crate::bounded!(NodeClient::new(self.channel()), MAX_CEREMONY_BYTES);
             Ok(node.evaluate(deadline.request(request.clone())?).await?.into_inner())
         };
-        self.call(request, deadline, unary).await
+        self.call(Some(request), deadline, unary).await
     }
 
     /// Calls `Keys.Evaluate`. Dropping the future cancels the call.
@@ -107,27 +109,56 @@ impl Pipeline {
             let mut keys = crate::bounded!(KeysClient::new(self.channel()), MAX_CEREMONY_BYTES);
             Ok(keys.evaluate(deadline.request(request.clone())?).await?.into_inner())
         };
-        self.call(request, deadline, unary).await
+        self.call(Some(request), deadline, unary).await
     }
 
+    /// Calls `Bundles.Evaluate`. Returns `None` if the peer is of an earlier release, which is asked
+    /// again only after a while. Not a stable interface.
+    ///
+    /// # Errors
+    /// The peer's fault, or that of the connection.
+    #[doc(hidden)]
+    pub async fn send_bundle(
+        &self,
+        bundle: impl FnOnce() -> v1::Bundle,
+        deadline: Deadline,
+    ) -> Result<Option<v1::BundleResponse>, Fault> {
+        if is_recent(lock(&self.0.state).lacked_bundles_at) {
+            return Ok(None);
+        }
+        let unary = || async {
+            let mut peer = crate::bounded!(BundlesClient::new(self.channel()), MAX_CEREMONY_BYTES);
+            Ok(peer.evaluate(deadline.request(bundle())?).await?.into_inner())
+        };
+        match self.call(None::<&v1::Bundle>, deadline, unary).await {
+            Err(fault) if fault.kind == FaultKind::Unimplemented => {
+                lock(&self.0.state).lacked_bundles_at = Some(Instant::now());
+                Ok(None)
+            }
+            response => response.map(Some),
+        }
+    }
+
+    /// Sends `request` on the stream if there is one and it fits, and otherwise makes the unary call.
     async fn call<R: Message + Default, F: Future<Output = Result<R, Fault>>>(
         &self,
-        request: &impl Message,
+        request: Option<&impl Message>,
         deadline: Deadline,
         unary: impl FnOnce() -> F,
     ) -> Result<R, Fault> {
         let late = |_| Fault::new(FaultKind::DeadlineExceeded, "the peer gave no answer in time");
         // Both ways count against one window, so a stream adds nothing to the peer's load.
         let _slot = timeout_at(deadline.instant(), self.0.window.acquire()).await.map_err(late)?;
-        let is_small = request.encoded_len() <= MAX_PIPELINED_BYTES;
+        let request = request.filter(|request| request.encoded_len() <= MAX_PIPELINED_BYTES);
+        let is_small = request.is_some();
         if is_small {
             self.open_if_due(WINDOW - self.0.window.available_permits() >= CROWD);
         }
         let _unary_slot = loop {
             // Created first, so that it sees a stream that opens from now on.
             let opened = self.0.opened.notified();
-            let stream = lock(&self.0.state).stream.clone().filter(|_| is_small);
-            if let Some(stream) = stream {
+            let stream = lock(&self.0.state).stream.clone();
+            if let Some((stream, request)) = stream.zip(request) {
                 let call = stream.call(request.encode_to_vec(), deadline.forward()?);
                 // `None` means that the server has not taken the call, so the next way repeats
                 // nothing.

@@ -151,6 +151,8 @@ pub use orders::{
     access, action, cluster_bundle, demands, export, fork, group, history, import, key_state,
     order, order_buckets, reshare, rights, rotate, terms, version_deletion,
 };
+#[doc(hidden)]
+pub use requests::bundle_answer;
 pub use requests::{
     answer, ciphertext, claims, ecdsa, legal, reply_card, request, rsa_signing, scheme, signing,
     suite,

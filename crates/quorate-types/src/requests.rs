@@ -1,6 +1,8 @@
 //! How clients use keys: operations, requests and answers.
 
 pub mod answer;
+#[doc(hidden)]
+pub mod bundle_answer;
 pub mod ciphertext;
 pub mod claims;
 pub mod ecdsa;

@@ -10,11 +10,12 @@ use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, bounded, present_pass,
     v1::{
         self, audit_client::AuditClient, authority_client::AuthorityClient,
-        backups_client::BackupsClient, ceremony_client::CeremonyClient,
-        chains_client::ChainsClient, cosigning_client::CosigningClient,
-        custody_client::CustodyClient, history_client::HistoryClient, keys_client::KeysClient,
-        log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
-        pairing_client::PairingClient, readers_client::ReadersClient, rounds_client::RoundsClient,
+        backups_client::BackupsClient, bundles_client::BundlesClient,
+        ceremony_client::CeremonyClient, chains_client::ChainsClient,
+        cosigning_client::CosigningClient, custody_client::CustodyClient,
+        history_client::HistoryClient, keys_client::KeysClient, log_client::LogClient,
+        node_client::NodeClient, orders_client::OrdersClient, pairing_client::PairingClient,
+        readers_client::ReadersClient, rounds_client::RoundsClient,
         schedule_ends_client::ScheduleEndsClient, schedules_client::SchedulesClient,
         shares_client::SharesClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
     },
@@ -300,6 +301,9 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut authority = AuthorityClient::new(channel.clone());
     let mut audit = bounded!(AuditClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     Ok(match call {
+        "Bundles.Evaluate" => {
+            BundlesClient::new(channel).evaluate(v1::Bundle::default()).await.map(|_| true)?
+        }
         "History.Read" => {
             let topics = vec![format!("key/{key}")];
             let request = v1::ReadHistoryRequest { topics, ..Default::default() };
@@ -449,6 +453,7 @@ async fn each_caller_sees_what_the_tables_say() {
         table(&page, "## At a coordinator"),
         &[
             "Keys",
+            "Bundles",
             "Distances",
             "Tls",
             "Backups",
@@ -472,6 +477,7 @@ async fn each_caller_sees_what_the_tables_say() {
         table(&page, "## At a node"),
         &[
             "Node",
+            "Bundles",
             "Readers",
             "Recovery",
             "Board",

@@ -211,7 +211,8 @@ impl KeysService {
         let begun = Instant::now();
         // Collecting ends before the caller's deadline, so that even too few answers reach it.
         let result = self.0.relay.evaluate(peer, caller, request, deadline.for_collecting()).await;
-        self.0.metrics.evaluated(begun.elapsed(), &result, result.as_ref().is_ok_and(has_partials));
+        let outcome = result.as_ref().map(|r| (!r.answers.is_empty()).then(|| has_partials(r)));
+        self.0.metrics.evaluated(begun.elapsed(), outcome);
         result
     }
 }

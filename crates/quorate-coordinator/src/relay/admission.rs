@@ -76,12 +76,30 @@ impl Demand {
         // Signature, log entry and transport cost about as much as one item.
         Self { peer, client: head.client, work: 1 + rsa_signing::work(items).unwrap_or(items_work) }
     }
+
+    /// Adds the work of another request of the same bundle.
+    pub(super) fn and(self, other: Self) -> Self {
+        Self { work: self.work + other.work, ..self }
+    }
 }
 
 impl Admission {
     /// Sets the number of requests that may wait for a committee, before the first one arrives.
     pub(crate) fn set_places(&self, places: usize) {
         lock(&self.0).places = Some(places);
+    }
+
+    /// Returns whether nodes have granted a request of this caller, and a committee has a queue.
+    pub(super) fn knows(
+        &self,
+        caller: &PublicKey,
+        members: &[NodeIndex],
+        threshold: usize,
+    ) -> bool {
+        let state = lock(&self.0);
+        let has_queue = |lane| state.queues.contains_key(&(members.to_vec(), threshold, lane));
+        state.clients.contains(caller)
+            && (has_queue(Lane::Usual) || has_queue(Lane::NeedsAbsentNode))
     }
 
     /// Waits for a request's turn at the nodes `members`, of which it needs `threshold`.

@@ -93,7 +93,7 @@ impl Groups {
         verified.insert((client, group), statement);
     }
 
-    fn knows(&self, client: PublicKey, group: &GroupName, statement: &[u8]) -> bool {
+    pub(crate) fn knows(&self, client: PublicKey, group: &GroupName, statement: &[u8]) -> bool {
         let verified = lock(&self.verified);
         verified.get(&(client, group.clone())).is_some_and(|known| known == statement)
     }

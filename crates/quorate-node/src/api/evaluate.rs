@@ -11,7 +11,7 @@ use crate::{
 use quorate_crypto::PublicKey;
 use quorate_rpc::{
     Deadline, Fault, Peer, PipelineHandler,
-    dispatch::Account,
+    dispatch::{Account, Turn},
     distance::MAX_CALLS,
     v1::{NodeAnswer, NodeEvaluateRequest, node_answer::Outcome},
 };
@@ -64,18 +64,39 @@ impl Api {
             items,
             statements,
             divisor,
+            hints: Vec::new(),
             deadline: deadline.instant().into_std(),
         };
+        let turn = self.turn(peer, connection, std::slice::from_ref(&incoming), deadline).await?;
+        self.release(self.workers.answer(incoming, turn).await?, deadline).await
+    }
+
+    /// Waits for the turn of requests that are answered together.
+    pub(super) async fn turn(
+        &self,
+        peer: PublicKey,
+        connection: Option<SocketAddr>,
+        requests: &[Incoming],
+        deadline: Deadline,
+    ) -> Result<Turn, Fault> {
         // Signature and log entry cost about as much as one item.
-        let work = 1 + size(&incoming);
+        let work = requests.iter().map(|incoming| 1 + size(incoming)).sum();
         // A distant coordinator sends a whole window at once. Only small requests come in such numbers.
         let places = if self.core.local.conducts(&peer) { MAX_CALLS } else { 0 };
         let account = self.account(peer, connection);
         let turn = self.uses.admit_with_places(account, work, deadline, places).await;
         let metrics = &self.core.local.metrics;
-        let turn = turn.inspect_err(|fault| metrics.count(EVALUATE, fault.kind.as_str()))?;
-        let Answered { reply, ends, receipt, hold, .. } =
-            self.workers.answer(incoming, turn).await?;
+        turn.inspect_err(|fault| {
+            requests.iter().for_each(|_| metrics.count(EVALUATE, fault.kind.as_str()));
+        })
+    }
+
+    /// Returns the message with an answer, once it has the cosignatures that its key demands.
+    pub(super) async fn release(
+        &self,
+        Answered { reply, ends, receipt, hold, .. }: Answered,
+        deadline: Deadline,
+    ) -> Result<NodeAnswer, Fault> {
         // The worker and the turn are free again, so waiting for cosignatures blocks neither.
         let release = match hold {
             Some(hold) => hold.release(&self.core.cosigner, deadline).await?,
@@ -83,11 +104,12 @@ impl Api {
         };
         // Beside a sealed answer, `why` carries the warning that the grant expires soon.
         let (outcome, also, why) = match reply {
-            Reply::Sealed(bytes, also) => (Outcome::Sealed(bytes), also, ends),
-            Reply::Refused(_, bytes) => (Outcome::Refusal(bytes), Vec::new(), Vec::new()),
-            Reply::Unmet(_, bytes, why) => (Outcome::Refusal(bytes), Vec::new(), why),
+            Reply::Sealed(bytes, also) => (Some(Outcome::Sealed(bytes)), also, ends),
+            Reply::Bundled => (None, Vec::new(), ends),
+            Reply::Refused(_, bytes) => (Some(Outcome::Refusal(bytes)), Vec::new(), Vec::new()),
+            Reply::Unmet(_, bytes, why) => (Some(Outcome::Refusal(bytes)), Vec::new(), why),
         };
         let node = u32::from(self.core.local.index().get());
-        Ok(NodeAnswer { node, outcome: Some(outcome), also, why, log_receipt: receipt, release })
+        Ok(NodeAnswer { node, outcome, also, why, log_receipt: receipt, release })
     }
 }

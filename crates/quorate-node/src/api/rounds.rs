@@ -158,9 +158,10 @@ impl Api {
         let reply =
             self.run("rounds_end", move |core| rounds::conclude(&core.requests, &exchange, late));
         let outcome = match reply.await? {
-            Reply::Sealed(bytes, _) => Outcome::Sealed(bytes),
-            Reply::Refused(_, bytes) | Reply::Unmet(_, bytes, _) => Outcome::Refusal(bytes),
+            Reply::Sealed(bytes, _) => Some(Outcome::Sealed(bytes)),
+            Reply::Refused(_, bytes) | Reply::Unmet(_, bytes, _) => Some(Outcome::Refusal(bytes)),
+            Reply::Bundled => None,
         };
-        Ok(NodeAnswer { outcome: Some(outcome), ..answer })
+        Ok(NodeAnswer { outcome, ..answer })
     }
 }

@@ -92,6 +92,42 @@ impl Evaluator for Honest {
 }
 
 impl Items {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Decrypt(verified) => verified.len(),
+            Self::Derive(elements) => elements.len(),
+            Self::Wrap(points) => points.len(),
+        }
+    }
+
+    /// Returns the items of several requests as one list; `None` if their purposes differ.
+    pub(crate) fn concat(lists: &[&Self]) -> Option<Self> {
+        let mut all = match lists.first()? {
+            Self::Decrypt(_) => Self::Decrypt(Vec::new()),
+            Self::Derive(_) => Self::Derive(Vec::new()),
+            Self::Wrap(_) => Self::Wrap(Vec::new()),
+        };
+        for items in lists {
+            match (&mut all, items) {
+                (Self::Decrypt(all), Self::Decrypt(more)) => all.extend_from_slice(more),
+                (Self::Derive(all), Self::Derive(more)) => all.extend_from_slice(more),
+                (Self::Wrap(all), Self::Wrap(more)) => all.extend_from_slice(more),
+                _ => return None,
+            }
+        }
+        Some(all)
+    }
+
+    /// Returns the points for a joint proof. Ciphertexts need a proof only after a failure, and get
+    /// their own.
+    pub(crate) fn joint_points(&self) -> Option<Vec<EncodedPoint>> {
+        match self {
+            Self::Decrypt(_) => None,
+            Self::Derive(elements) => Some(elements.iter().map(BlindedElement::encoded).collect()),
+            Self::Wrap(points) => Some(points.iter().map(WrapPoint::encoded).collect()),
+        }
+    }
+
     /// Proves that `partials` were computed with the share; `None` if they are not a valid batch.
     ///
     /// The proof binds `context`, except for blinded elements. Their proof follows RFC 9497, and

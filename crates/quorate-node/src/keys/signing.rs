@@ -15,7 +15,7 @@ use crate::{
 };
 use quorate_crypto::{
     ShareIndex,
-    frost::{KeyShare, NonceCommitments, NoncePair, SHARE_LEN, SigningSet},
+    frost::{COMMITMENTS_LEN, KeyShare, NonceCommitments, NoncePair, SHARE_LEN, SigningSet},
 };
 use quorate_types::{
     EpochName, Format, KeyName, Operation, RefusalReason, RequestHead,
@@ -46,13 +46,15 @@ pub(crate) fn nonce_order(items: &[Vec<u8>], key: &ReadyKey) -> Result<NonceOrde
     Ok(order)
 }
 
-/// Parses and checks the items of a request to sign.
+/// Parses and checks the items of a request to sign. No hint can change the verdict.
 pub(crate) fn sign_items(
     keys: &Keys,
     items: &[Vec<u8>],
+    hints: &[u8],
     key: &ReadyKey,
 ) -> Result<Signing, Denial> {
     let mut signing: Option<Signing> = None;
+    let mut hints = hints.as_chunks().0.iter();
     for (at, bytes) in items.iter().enumerate() {
         let item = SignItem::from_bytes(bytes).map_err(|_| bad_item(at))?;
         let Ready { share, .. } = ready(key, &item.epoch)?;
@@ -63,7 +65,8 @@ pub(crate) fn sign_items(
         // RFC 9591 §5.2: a signer must find itself in the list of commitments.
         let signer = item.signers.iter().find(|signer| signer.node == keys.local.index());
         let Some(signer) = signer.filter(|_| members && enough) else { return Err(bad_item(at)) };
-        let set = SigningSet::new(&item.message, signers(keys, &item.signers).ok_or(bad_item(at))?);
+        let signers = signers(keys, &item.signers, &mut hints).ok_or(bad_item(at))?;
+        let set = SigningSet::new(&item.message, signers);
         let signing = signing.get_or_insert_with(|| Signing {
             epoch: item.epoch,
             handles: Vec::new(),
@@ -79,13 +82,16 @@ pub(crate) fn sign_items(
     signing.ok_or(bad_item(0))
 }
 
-/// Draws the requested nonces, and returns their handles and commitments as 32-byte words.
+/// The words of an answer, and the hints for the commitments among them.
+pub(crate) type Hinted = (Vec<[u8; 32]>, Vec<[u8; 32]>);
+
+/// Draws the requested nonces, and returns their handles and commitments, and the hints.
 pub(crate) fn draw(
     keys: &Keys,
     request: &Authentic,
     key: &ReadyKey,
     order: &NonceOrder,
-) -> Result<Vec<[u8; 32]>, Denial> {
+) -> Result<Hinted, Denial> {
     let Ready { key, .. } = ready(key, &order.epoch)?;
     let scope = scope(&request.head, order.epoch);
     let count = usize::from(order.count);
@@ -94,10 +100,10 @@ pub(crate) fn draw(
         .nonces
         .draw(&scope, count, key, keys.local.now(), rng)
         .map_err(|Full| Denial::from(RefusalReason::TooManyNonces))?;
-    Ok(drawn
-        .iter()
-        .flat_map(|(handle, points)| SignerCommitments::words(handle, points.to_bytes()))
-        .collect())
+    let words = (drawn.iter())
+        .flat_map(|(handle, points)| SignerCommitments::words(handle, points.to_bytes()));
+    let hints: Vec<_> = drawn.iter().filter_map(|(_, points)| points.hints()).collect();
+    Ok((words.collect(), hints.as_flattened().as_chunks().0.to_vec()))
 }
 
 /// Consumes every pair that the request names, and signs only if all were present.
@@ -150,17 +156,19 @@ fn ready<'a>(key: &'a ReadyKey, epoch: &EpochName) -> Result<Ready<'a>, Denial> 
 }
 
 /// Decodes the signers' commitments; `None` if one is not a pair of valid points.
-fn signers(
+fn signers<'a>(
     keys: &Keys,
     signers: &[SignerCommitments],
+    hints: &mut impl Iterator<Item = &'a [u8; COMMITMENTS_LEN]>,
 ) -> Option<BTreeMap<ShareIndex, NonceCommitments>> {
     let mut decoded = BTreeMap::new();
     for signer in signers {
-        // Decoding checks for prime order, which costs a multiplication. Skip it for this node's own
-        // commitments.
+        // This node's own commitments are decoded already.
         let cached =
             if signer.node == keys.local.index() { keys.nonces.known(signer) } else { None };
-        let points = cached.or_else(|| NonceCommitments::from_bytes(&signer.commitments).ok())?;
+        let hints = hints.next();
+        let points =
+            cached.or_else(|| NonceCommitments::from_hinted(&signer.commitments, hints).ok())?;
         decoded.insert(signer.node, points);
     }
     Some(decoded)

@@ -10,15 +10,16 @@ use quorate_rpc::{
     distance::MAX_CALLS,
     v1::{
         audit_server::AuditServer, authority_server::AuthorityServer, board_server::BoardServer,
-        ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        cosigning_server::CosigningServer, custody_server::CustodyServer,
-        epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer,
-        lookups_server::LookupsServer, news_server::NewsServer, node_server::NodeServer,
-        orders_server::OrdersServer, pairing_server::PairingServer, readers_server::ReadersServer,
-        recovery_server::RecoveryServer, refreshes_server::RefreshesServer,
-        rotations_server::RotationsServer, rounds_server::RoundsServer,
-        schedule_ends_server::ScheduleEndsServer, schedules_server::SchedulesServer,
-        shares_server::SharesServer, summaries_server::SummariesServer, uses_server::UsesServer,
+        bundles_server::BundlesServer, ceremony_server::CeremonyServer,
+        chains_server::ChainsServer, cosigning_server::CosigningServer,
+        custody_server::CustodyServer, epochs_server::EpochsServer, history_server::HistoryServer,
+        log_server::LogServer, lookups_server::LookupsServer, news_server::NewsServer,
+        node_server::NodeServer, orders_server::OrdersServer, pairing_server::PairingServer,
+        readers_server::ReadersServer, recovery_server::RecoveryServer,
+        refreshes_server::RefreshesServer, rotations_server::RotationsServer,
+        rounds_server::RoundsServer, schedule_ends_server::ScheduleEndsServer,
+        schedules_server::SchedulesServer, shares_server::SharesServer,
+        summaries_server::SummariesServer, uses_server::UsesServer,
     },
 };
 use std::sync::Arc;
@@ -89,6 +90,7 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(status, log)
         .add_service(requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_pipeline(streamed, api.clone())
+        .add_service(requests, bounded!(BundlesServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(
             rounds,
             RoundsServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),

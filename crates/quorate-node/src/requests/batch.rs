@@ -2,7 +2,7 @@
 //! ciphertexts' proofs and one flush, but each is decided, logged and answered on its own.
 
 use super::{
-    Answered, Granted, Incoming, Logged, Requests, admit, budgets, check_item_sizes,
+    Answered, Granted, Incoming, Logged, Reply, Requests, admit, budgets, check_item_sizes,
     decide::{self, Examined},
     detail, digests, evaluate, log_vouched,
     proofs::Proofs,
@@ -11,7 +11,7 @@ use super::{
 use crate::{
     access::{Access, Authentic, Denial, authenticate},
     cosigning::release::Hold,
-    local::Local,
+    local::{Local, permits::Permit},
     log::receipts,
 };
 use quorate_rpc::{Fault, FaultKind};
@@ -28,8 +28,21 @@ struct Decided {
     digests: Vec<Event>,
 }
 
+/// A request whose decision is durable, if it is logged at all.
+pub(super) type Settled = Result<(Authentic, Result<Logged, Denial>), Fault>;
+
 /// Answers requests, in their order. Blocks, so it must not run on an async thread.
 pub(crate) fn answer_all(requests: &Requests, batch: &[&Incoming]) -> Vec<Result<Answered, Fault>> {
+    let (settled, _permit) = settle_all(requests, batch);
+    let alone = |request, logged| evaluate(requests, request, logged);
+    settled.iter().map(|settled| answer(requests, settled, alone)).collect()
+}
+
+/// Decides and logs requests, and returns the permit under which to answer them.
+pub(super) fn settle_all<'a>(
+    requests: &'a Requests,
+    batch: &[&Incoming],
+) -> (Vec<Settled>, Permit<'a>) {
     let permit = requests.local.permits.take();
     // Check each request, but only collect the proofs of its ciphertexts.
     let mut proofs = Proofs::default();
@@ -45,8 +58,8 @@ pub(crate) fn answer_all(requests: &Requests, batch: &[&Incoming]) -> Vec<Result
         })
         .collect();
     // The entries are durable before share or nonces are touched, so the log misses no use.
-    let (mut next_index, _permit) = permit.lend(|| log_all(&requests.access, &decided));
-    let answer = |decided: Result<Decided, Fault>| {
+    let (mut next_index, permit) = permit.lend(|| log_all(&requests.access, &decided));
+    let settle = |decided: Result<Decided, Fault>| {
         let Decided { request, verdict, entry, digests } = decided?;
         let index = next_index.clone().map(|first| first + digests.len() as u64);
         // Only logged decisions take an index. If the write has failed, they fail with it.
@@ -54,11 +67,23 @@ pub(crate) fn answer_all(requests: &Requests, batch: &[&Incoming]) -> Vec<Result
             next_index = Ok(index.clone()? + 1);
         }
         match verdict {
-            Ok(granted) => grant(requests, &request, &Logged { granted, index: index? }),
-            Err(denial) => Ok(deny(&requests.local, &request, &denial)),
+            Ok(granted) => Ok((request, Ok(Logged { granted, index: index? }))),
+            Err(denial) => Ok((request, Err(denial))),
         }
     };
-    decided.into_iter().map(answer).collect()
+    (decided.into_iter().map(settle).collect(), permit)
+}
+
+/// Refuses a request, or answers it with the reply of `evaluate`.
+pub(super) fn answer<'a>(
+    requests: &Requests,
+    settled: &'a Settled,
+    evaluate: impl FnOnce(&'a Authentic, &'a Logged) -> Result<Reply, Fault>,
+) -> Result<Answered, Fault> {
+    match settled.as_ref().map_err(Fault::clone)? {
+        (request, Ok(logged)) => Ok(grant(requests, request, logged, evaluate(request, logged)?)),
+        (request, Err(denial)) => Ok(deny(&requests.local, request, denial)),
+    }
 }
 
 fn examine(
@@ -74,8 +99,7 @@ fn examine(
     let mut request =
         authenticate(&requests.local, &incoming.head, &incoming.signature, incoming.divisor)?;
     check_item_sizes(&request.head, &incoming.items)?;
-    let examined =
-        decide::examine(requests, &mut request, &incoming.items, &incoming.statements, proofs)?;
+    let examined = decide::examine(requests, &mut request, incoming, proofs)?;
     Ok((request, examined))
 }
 
@@ -115,7 +139,7 @@ fn log_all(access: &Access, decided: &[Result<Decided, Fault>]) -> Result<u64, F
     if events.is_empty() { Ok(0) } else { access.local.log_indexed(events) }
 }
 
-fn grant(requests: &Requests, request: &Authentic, logged: &Logged) -> Result<Answered, Fault> {
+fn grant(requests: &Requests, request: &Authentic, logged: &Logged, reply: Reply) -> Answered {
     let local = &*requests.local;
     let ends = logged
         .granted
@@ -123,11 +147,10 @@ fn grant(requests: &Requests, request: &Authentic, logged: &Logged) -> Result<An
         .map(|why| detail(local, request, why))
         .unwrap_or_default();
     let receipt = receipts::sign(local, request.hash, logged.index);
-    let reply = evaluate(requests, request, logged)?;
     let operation = request.head.operation;
     // The answer is sealed already. `Api::use_key` keeps it back until the hold is met.
     let hold = Hold::new(local, logged.granted.key.demands(), operation, logged.index);
-    Ok(Answered { operation, reply, ends, receipt, hold })
+    Answered { operation, reply, ends, receipt, hold }
 }
 
 fn deny(local: &Local, request: &Authentic, denial: &Denial) -> Answered {

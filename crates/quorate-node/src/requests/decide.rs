@@ -4,7 +4,7 @@
 //! that come from strangers, are outside their time, or were sent too often.
 
 use super::{
-    Granted, Requests, Task,
+    Granted, Incoming, Requests, Task,
     proofs::{Proofs, Proved, Ticket},
     replay::Seen,
 };
@@ -55,8 +55,7 @@ enum Pending {
 pub(crate) fn examine(
     requests: &Requests,
     request: &mut Authentic,
-    items: &[Vec<u8>],
-    statements: &[Vec<u8>],
+    incoming: &Incoming,
     proofs: &mut Proofs,
 ) -> Result<Result<Examined, Denial>, Fault> {
     let head = &request.head;
@@ -71,15 +70,14 @@ pub(crate) fn examine(
             .as_ref()
             .is_some_and(|key| key.is_ecdsa() || (key.is_rsa() && key.allows(head.operation)));
     let frozen = access::freezes::denial(&requests.access, &head.key, &head.client)?;
-    let checked = check(requests, request, items, statements, key, frozen, proofs);
+    let checked = check(requests, request, incoming, key, frozen, proofs);
     Ok(checked.map_err(|denial| Denial { logged: denial.logged && is_loggable, ..denial }))
 }
 
 fn check(
     requests: &Requests,
     request: &mut Authentic,
-    items: &[Vec<u8>],
-    statements: &[Vec<u8>],
+    incoming: &Incoming,
     key: Option<Arc<ReadyKey>>,
     frozen: Option<Denial>,
     proofs: &mut Proofs,
@@ -87,7 +85,7 @@ fn check(
     let local = &*requests.local;
     let head = &request.head;
     let now = local.now();
-    let (statements, card) = ReplyCard::split(statements);
+    let (items, (statements, card)) = (&incoming.items[..], ReplyCard::split(&incoming.statements));
     // The grants are looked up first, since a grant or a group can make a client known.
     let (mut vouched, fault) = groups::vouched(&requests.access, head.client, statements);
     request.issuer = vouched.first().map(|vouched| vouched.issuer);
@@ -173,7 +171,8 @@ fn check(
         )?)),
         Operation::SignCommit => Pending::Ready(Task::Draw(signing::nonce_order(items, key)?)),
         Operation::Sign => {
-            Pending::Ready(Task::Sign(signing::sign_items(&requests.keys, items, key)?))
+            let signing = signing::sign_items(&requests.keys, items, &incoming.hints, key)?;
+            Pending::Ready(Task::Sign(signing))
         }
         Operation::SignDigest => return Err(RefusalReason::WrongPurpose.into()),
     };

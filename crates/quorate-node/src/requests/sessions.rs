@@ -14,7 +14,9 @@ use quorate_crypto::{
 };
 use quorate_types::{
     Answer, AnswerKeyCard, EpochName, Fingerprint, Format, Hash, Millis, NodeIndex, SealedAnswer,
-    answer::MAX_ANSWER_KEY_LIFE, reply_card::InnerAnswer,
+    answer::MAX_ANSWER_KEY_LIFE,
+    bundle_answer::{BundleAnswer, SealedBundle},
+    reply_card::InnerAnswer,
 };
 use std::{
     collections::HashMap,
@@ -40,6 +42,14 @@ pub(crate) struct Subject<'a> {
     pub(crate) divisor: Divisor,
     /// The session under ML-KEM, if the client has sent a card.
     pub(crate) inner: Option<&'a kem::SealingSession>,
+}
+
+/// Bytes that are sealed with HPKE, and what the client needs to open them.
+struct Outer {
+    key: AnswerKeyCard,
+    encapsulated: [u8; 32],
+    counter: u64,
+    sealed: Vec<u8>,
 }
 
 struct Today {
@@ -74,15 +84,47 @@ impl Sessions {
         // Bind node and subject, so that a relay cannot present the answer as another.
         let mut aad = SealedAnswer::associated_data(&request, self.node, &epoch);
         aad.extend(divisor.associated_data());
+        let Outer { key, encapsulated, counter, sealed } =
+            self.seal_outer((client, reply_key), &aad, &plaintext, now)?;
+        Ok(SealedAnswer { key, request, epoch, encapsulated, counter, sealed }.to_bytes())
+    }
+
+    /// Seals the answers to a bundle: canonical [`SealedBundle`]. It has no capsule if the client has
+    /// `named` the inner session.
+    pub(crate) fn seal_bundle(
+        &self,
+        receiver: (&PublicKey, &[u8; 32]),
+        (inner, named): (&kem::SealingSession, Option<[u8; 32]>),
+        answer: &BundleAnswer,
+        now: Now,
+    ) -> Result<Vec<u8>, AnswerError> {
+        let (inner_counter, plaintext) = inner.seal(&Zeroizing::new(answer.to_bytes()));
+        let name = kem::session_name(inner.capsule());
+        let aad = SealedBundle::associated_data(self.node, &name, inner_counter);
+        let Outer { key, encapsulated, counter, sealed } =
+            self.seal_outer(receiver, &aad, &plaintext, now)?;
+        let capsule = (named != Some(name)).then(|| Box::new(*inner.capsule()));
+        Ok(SealedBundle { key, encapsulated, counter, capsule, inner_counter, sealed }.to_bytes())
+    }
+
+    fn seal_outer(
+        &self,
+        (client, reply_key): (&PublicKey, &[u8; 32]),
+        aad: &[u8],
+        plaintext: &[u8],
+        now: Now,
+    ) -> Result<Outer, AnswerError> {
         // Two attempts are enough: an exhausted session is replaced by a fresh one.
         for _ in 0..2 {
             let (session, key) = self.session(client, reply_key, now)?;
-            match session.seal(&aad, &plaintext) {
+            match session.seal(aad, plaintext) {
                 Ok((counter, sealed)) => {
-                    let encapsulated = session.encapsulated();
-                    let answer =
-                        SealedAnswer { key, request, epoch, encapsulated, counter, sealed };
-                    return Ok(answer.to_bytes());
+                    return Ok(Outer {
+                        key,
+                        encapsulated: session.encapsulated(),
+                        counter,
+                        sealed,
+                    });
                 }
                 Err(AnswerError::Exhausted) => self.end(client, reply_key),
                 Err(error) => return Err(error),

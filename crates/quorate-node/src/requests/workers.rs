@@ -5,7 +5,10 @@
 //! finishes its batch even if the callers disconnect. The last one then waits a moment for the next
 //! request, since tokio would give that to its longest idle thread, whose caches are cold.
 
-use super::{Answered, Incoming, Reply, Requests};
+use super::{
+    Answered, Incoming, Reply, Requests,
+    bundle::{Results, Terms, answer_bundle},
+};
 use crate::{requests, sync::lock, timing::WORKER_LINGER};
 use quorate_rpc::{Fault, FaultKind, dispatch::Turn};
 use quorate_types::{Format, rsa_signing, signing::NonceOrder};
@@ -68,6 +71,33 @@ impl Workers {
         answer.await.unwrap_or_else(|_| Err(ended()))
     }
 
+    /// Answers a bundle, which like a large request gets its own thread.
+    pub(crate) async fn answer_bundle(
+        self: &Arc<Self>,
+        bundle: Vec<Incoming>,
+        terms: Terms,
+        mut turn: Turn,
+    ) -> Result<Results, Fault> {
+        let (workers, arrived) = (Arc::clone(self), Instant::now());
+        bundle.iter().for_each(|_| _ = self.requests.local.metrics.in_flight.inc());
+        let work = move || {
+            let (batch, mut sealed) = (Vec::from_iter(&bundle), Vec::new());
+            let results = workers.guarded(batch.len(), || {
+                let results;
+                (results, sealed) = answer_bundle(&workers.requests, &batch, terms);
+                results
+            });
+            // Refusals are quick, and a bundle with many must not raise the estimate of the pace.
+            if results.iter().filter(|result| workers.count(arrived, result)).count() * 2
+                > batch.len()
+            {
+                turn.note_done();
+            }
+            (results, sealed)
+        };
+        spawn_blocking(work).await.map_err(|_| ended())
+    }
+
     fn submit(self: &Arc<Self>, job: Job) {
         let workers = Arc::clone(self);
         // A large request gets its own thread, which still needs a permit to compute.
@@ -110,33 +140,42 @@ impl Workers {
     }
 
     fn run(&self, jobs: Vec<Job>) {
-        let requests = &*self.requests;
         let batch: Vec<&Incoming> = jobs.iter().map(|job| &job.incoming).collect();
-        let fail_all = |fault: Fault| batch.iter().map(|_| Err(fault.clone())).collect();
-        let results = if requests.local.has_failed() {
-            fail_all(Fault::unavailable("the node's disk has failed; it is stopping"))
-        } else {
-            // A panic ends our own programs. One that embeds a node must not lose a worker by it.
-            catch_unwind(AssertUnwindSafe(|| requests::answer_all(requests, &batch)))
-                .unwrap_or_else(|_| fail_all(ended()))
-        };
-        let metrics = &requests.local.metrics;
+        let results = self.guarded(batch.len(), || requests::answer_all(&self.requests, &batch));
         for (mut job, result) in jobs.into_iter().zip(results) {
-            metrics.time(EVALUATE, job.arrived.elapsed());
-            match &result {
-                Ok(answered) => {
-                    metrics.count(answered.operation.as_str(), answered.reply.outcome())
-                }
-                Err(fault) => metrics.count(EVALUATE, fault.kind.as_str()),
-            }
-            metrics.in_flight.dec();
-            if matches!(result, Ok(Answered { reply: Reply::Sealed(..), .. })) {
+            if self.count(job.arrived, &result) {
                 job.turn.note_done();
             }
             // The caller's next request must find this turn free.
             drop(job.turn);
             let _ = job.caller.send(result);
         }
+    }
+
+    /// Returns the results of `answer`, or fails all `count` requests.
+    fn guarded(
+        &self,
+        count: usize,
+        answer: impl FnOnce() -> Vec<Result<Answered, Fault>>,
+    ) -> Vec<Result<Answered, Fault>> {
+        let fail_all = |fault: Fault| (0..count).map(|_| Err(fault.clone())).collect();
+        if self.requests.local.has_failed() {
+            return fail_all(Fault::unavailable("the node's disk has failed; it is stopping"));
+        }
+        // A panic ends our own programs. One that embeds a node must not lose a worker by it.
+        catch_unwind(AssertUnwindSafe(answer)).unwrap_or_else(|_| fail_all(ended()))
+    }
+
+    /// Counts a finished request in the metrics, and returns whether it has used a share.
+    fn count(&self, arrived: Instant, result: &Result<Answered, Fault>) -> bool {
+        let metrics = &self.requests.local.metrics;
+        metrics.time(EVALUATE, arrived.elapsed());
+        match result {
+            Ok(answered) => metrics.count(answered.operation.as_str(), answered.reply.outcome()),
+            Err(fault) => metrics.count(EVALUATE, fault.kind.as_str()),
+        }
+        metrics.in_flight.dec();
+        matches!(result, Ok(Answered { reply: Reply::Sealed(..) | Reply::Bundled, .. }))
     }
 }
 

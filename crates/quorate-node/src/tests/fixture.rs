@@ -597,7 +597,7 @@ impl World {
     /// Brings a request that must be refused with a signed refusal.
     pub(crate) fn refused(&self, i: usize, ask: &Ask) -> Refusal {
         match self.bring(i, ask).unwrap() {
-            Reply::Sealed(..) => panic!("answered"),
+            Reply::Sealed(..) | Reply::Bundled => panic!("answered"),
             Reply::Refused(reason, bytes) | Reply::Unmet(reason, bytes, _) => {
                 let signed = SignedRefusal::from_bytes(&bytes).unwrap();
                 let node = &self.nodes[i].core.local.me.identity;
@@ -686,6 +686,7 @@ impl Ask {
         Incoming {
             peer: public(self.peer),
             divisor: 0,
+            hints: Vec::new(),
             head,
             signature: signature.0.to_vec(),
             items: self.items.clone(),

@@ -60,7 +60,10 @@ fn decoders() -> Vec<Decoder> {
         signature: quorate_crypto::Signature([3; 64]),
         decision: Decision::Granted(epoch),
     };
+    let (bundle_answer, sealed_bundle) = crate::snapshots::bundle_answers();
     vec![
+        decoder(&bundle_answer),
+        decoder(&sealed_bundle),
         decoder(&genesis()),
         decoder(&cluster.chain()[0]),
         decoder(&RosterChain(cluster.chain().to_vec())),

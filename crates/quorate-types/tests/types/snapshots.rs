@@ -35,6 +35,41 @@ pub(crate) fn pinned_format<F: Format + PartialEq + std::fmt::Debug>(name: &str,
     pinned(name, &bytes);
 }
 
+/// Returns a bundle's answer, and a seal that stands for it.
+pub(crate) fn bundle_answers() -> (bundle_answer::BundleAnswer, bundle_answer::SealedBundle) {
+    use bundle_answer::*;
+    let words = RequestWords {
+        request: Hash([5; 32]),
+        words: vec![[1; 32], [2; 32]].into(),
+        hints: vec![[3; 32]],
+    };
+    let group = AnswerGroup {
+        epoch: EpochName { number: 1, bundle: Hash([0xb0; 32]) },
+        divisor: quorate_crypto::tdh2::Divisor::new(48),
+        answers: vec![words],
+        proof: Some([0x77; 64]),
+    };
+    let sealed = SealedBundle {
+        key: AnswerKeyCard::sign(cluster().fingerprint(), index(2), [0x44; 32], NOW, &key(2)),
+        encapsulated: [0x55; 32],
+        counter: 9,
+        capsule: None,
+        inner_counter: 7,
+        sealed: vec![0x66; 100],
+    };
+    (BundleAnswer(vec![group]), sealed)
+}
+
+#[test]
+fn answers_to_bundles() {
+    let (answer, sealed) = bundle_answers();
+    pinned("bundle-answer", &answer.to_bytes());
+    pinned("request-list", &answer.0[0].request_list().0);
+    pinned_format("sealed-bundle", &sealed);
+    let aad = bundle_answer::SealedBundle::associated_data(index(2), &[8; 32], 7);
+    pinned("sealed-bundle-aad", &aad);
+}
+
 #[test]
 fn log_statements() {
     use log_statement::{LogSearch, LogState};

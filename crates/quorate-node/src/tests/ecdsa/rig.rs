@@ -195,7 +195,7 @@ impl Rig {
 
     fn open(&self, node: usize, reply: &Reply) -> Opened {
         match reply {
-            Reply::Sealed(..) => Ok(self.world.open(node, reply).1.partials),
+            Reply::Sealed(..) | Reply::Bundled => Ok(self.world.open(node, reply).1.partials),
             Reply::Refused(reason, _) | Reply::Unmet(reason, ..) => Err(*reason),
         }
     }

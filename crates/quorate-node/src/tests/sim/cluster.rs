@@ -466,6 +466,7 @@ impl Sim {
         *node.door.request.lock().unwrap() = incoming.head.clone();
         let reply = requests::answer(&core.requests, &incoming).map(|answered| answered.reply);
         match reply {
+            Ok(Reply::Bundled) => panic!("a single request has no common seal"),
             Ok(Reply::Sealed(first, also)) => {
                 self.met.lies += u64::from(lies);
                 let sealed: Vec<Vec<u8>> = std::iter::once(first).chain(also).collect();
