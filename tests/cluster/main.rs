@@ -92,11 +92,13 @@ mod membership {
 
 /// Decrypting, signing, deriving and wrapping.
 mod operations {
+    mod bundles;
     mod derive;
     pub(crate) mod ecdsa;
     mod files;
     mod hybrid_use;
     mod nonces;
+    mod records;
     mod rsa_commands;
     mod rsa_decryption;
     mod rsa_formats;

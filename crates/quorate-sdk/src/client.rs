@@ -22,7 +22,7 @@ use crate::{
         distances::Distances,
         queue::Queue,
         report::{GrantEnds, Report},
-        sharing::Sharing,
+        sharing::{Destination, Sharing},
     },
     trust::state::Trusted,
 };
@@ -41,6 +41,7 @@ use std::{
 /// | --- | --- |
 /// | [open a client](#open-a-client), [look up keys](#look-up-keys) | [`open`](Self::open), [`key`](Self::key) |
 /// | [encrypt and decrypt](#encrypt-and-decrypt) | [`encrypt`](Self::encrypt), [`decrypt`](Self::decrypt) |
+/// | [process a page of records](#process-a-page-of-records) | [`encrypt_each`](Self::encrypt_each), [`decrypt_each`](Self::decrypt_each) |
 /// | [process streams](#encrypt-and-decrypt-streams) | [`encrypt_stream`](Self::encrypt_stream), [`decrypt_stream`](Self::decrypt_stream) |
 /// | [get data keys](#get-data-keys) | [`data_key`](Self::data_key), [`unwrap_data_key`](Self::unwrap_data_key) |
 /// | sign with [Ed25519](#sign-with-ed25519), [ECDSA](#sign-with-ecdsa) or [RSA](#decrypt-and-sign-with-rsa) | [`sign`](Self::sign), [`sign_ecdsa`](Self::sign_ecdsa), [`sign_rsa`](Self::sign_rsa) |
@@ -91,6 +92,7 @@ pub struct Inner {
     pub(crate) callers: Option<Callers>,
     /// `None` if every call has its own request.
     pub(crate) sharing: Option<Sharing>,
+    pub(crate) bundling: Sharing<Destination>,
     pub(crate) canary_demands: CanaryDemands,
     pub(crate) statements: Arc<Statements>,
     pub(crate) grant_ends: GrantEnds,

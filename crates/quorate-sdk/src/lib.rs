@@ -9,6 +9,7 @@
 //! | task | start at |
 //! | --- | --- |
 //! | encrypt and decrypt messages | [`Key::encrypt`], [`Client::decrypt`], [`Client::decrypt_batch`] |
+//! | process a page of records, each with its own key and context | [`Client::encrypt_each`], [`Client::decrypt_each`] |
 //! | process files of any size | [`Client::encrypt_stream`], [`Client::decrypt_stream`] |
 //! | process async streams | [`Client::encrypt_async_stream`], [`Client::decrypt_async_stream`] |
 //! | get keys for your own cipher | [`Client::data_key`], [`DataKeyCache`] |
@@ -95,6 +96,7 @@ pub use operation::{
     datakey::{CacheLimits, DATA_KEY_LEN, DataKey, DataKeyCache},
     decrypt::Plaintext,
     derive::{Derived, MAX_DERIVE_INPUT},
+    each::{Keyed, ToDecrypt, ToReencrypt},
     sign::{MAX_SIGN_MESSAGE, Signature},
     stream::Streamed,
     versions::VersionStatus,

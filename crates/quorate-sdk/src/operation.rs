@@ -5,6 +5,7 @@
 pub(crate) mod encrypt;
 
 pub(crate) mod decrypt;
+pub(crate) mod each;
 pub(crate) mod stream;
 
 pub(crate) mod datakey;

@@ -7,7 +7,9 @@
 
 pub(crate) mod answers;
 pub(crate) mod approval;
+pub(crate) mod batch;
 mod blame;
+mod bundle;
 pub(crate) mod callers;
 mod canaries;
 pub(crate) mod change;
@@ -22,6 +24,7 @@ pub(crate) mod report;
 pub(crate) mod rest;
 pub(crate) mod sharing;
 
+pub(crate) use bundle::Bundling;
 pub(crate) use collect::{Collection, Exact, Settled};
 pub(crate) use quorum::{Partials, Quorum};
 
@@ -34,10 +37,11 @@ use crate::{
         transport::{Details, Question, Replies, Transport},
     },
     request::{
+        answers::Beside,
         approval::{Approval, Approving},
         blame::Findings,
         change::{Change, Retries, epoch_change},
-        sharing::{Kind, Outputs},
+        sharing::{Kind, Outputs, Start},
     },
     timing::BUSY_PAUSES,
 };
@@ -96,6 +100,11 @@ pub(crate) trait AnswerCheck: Sync {
     /// Returns whether the answer is acceptable. The node sealed it, so a bad one proves a lie.
     fn accepts(&self, node: NodeIndex, request: Hash, answer: &Answer) -> bool;
 
+    /// Does the same for an answer that may have come in a bundle.
+    fn accepts_with(&self, node: NodeIndex, request: Hash, answer: &Answer, _: Beside) -> bool {
+        self.accepts(node, request, answer)
+    }
+
     /// Returns the invalid items. If there are none, a node that refuses an item as invalid lies.
     /// By default the client created the items itself, so all are valid.
     fn bad_items(&self) -> Vec<(usize, CiphertextError)> {
@@ -125,23 +134,17 @@ impl Client {
         F: Future<Output = Outputs<O>>,
     {
         // An approval covers exactly the items of one call, and a large call has little to gain.
-        let may_share =
-            matches!(self.2, Approving::Never) && (1..=most / 4).contains(&inputs.len());
+        // In a batch, one item's defect or refusal must not make nodes count another twice.
+        let may_share = matches!(self.2, Approving::Never)
+            && (1..=most / 4).contains(&inputs.len())
+            && batch::turn().is_none();
         match self.0.sharing.as_ref().filter(|_| may_share) {
             Some(sharing) => {
                 let kind = Kind::new(key, context, self.claims());
-                Box::pin(sharing.run(kind, inputs, most, request)).await
+                Box::pin(sharing.run((kind, Start::InLane), inputs, most, request)).await
             }
             None => request(inputs).await,
         }
-    }
-
-    /// Returns how many further requests at once the distance to the nodes calls for: none if they
-    /// are near. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn requests_for_distance(&self) -> usize {
-        self.0.queue.turns_for_distance()
     }
 
     /// Performs `work` with a quorum of the key's nodes. Tries the next coordinator after any
@@ -154,19 +157,31 @@ impl Client {
             }
             _ => None,
         };
+        if let Some(turn) = batch::turn() {
+            return turn.run(key, || Box::pin(self.work_now(key, work))).await;
+        }
+        let client = approved.as_ref().unwrap_or(self);
+        // An approval is bound to the first request that carries it.
+        let may_repeat = matches!(client.2, Approving::Never);
+        self.in_turn(work.size(), may_repeat, || client.work_now(key, work)).await
+    }
+
+    /// Runs `attempt`, which sends `size` items, once its caller and the client's queue have room.
+    async fn in_turn<T, E: queue::Failure, F: Future<Output = Result<T, E>>>(
+        &self,
+        size: usize,
+        may_repeat: bool,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, E> {
         // The running calls may spend their time limit at each coordinator before they make room.
         let routes = u32::try_from(self.0.routes.in_order().len()).unwrap_or(1);
         let patience = self.0.timeout * routes;
         let mut turn = None;
         if let Some(callers) = &self.0.callers {
-            let deadline = Deadline::after(patience);
-            turn = Some(callers.admit(self.claims(), work.size(), deadline).await?);
+            turn = Some(callers.admit(self.claims(), size, Deadline::after(patience)).await?);
         }
-        let client = approved.as_ref().unwrap_or(self);
-        // An approval is bound to the first request that carries it.
-        let may_repeat = matches!(client.2, Approving::Never);
-        let terms = queue::Terms { patience, may_repeat, is_small: work.size() <= MAX_SMALL };
-        let result = self.0.queue.run(terms, || client.work_now(key, work)).await;
+        let terms = queue::Terms { patience, may_repeat, is_small: size <= MAX_SMALL };
+        let result = self.0.queue.run(terms, attempt).await;
         if let (Ok(_), Some(turn)) = (&result, &mut turn) {
             turn.note_done();
         }

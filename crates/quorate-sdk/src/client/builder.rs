@@ -16,6 +16,7 @@ use crate::{
         distances::Distances,
         queue::{self, Queue},
         report::GrantEnds,
+        sharing::Sharing,
     },
     timing::{CALL_TIMEOUT, now},
     trust::state::Trusted,
@@ -161,7 +162,8 @@ impl ClientBuilder {
 
     /// Lets concurrent small calls with the same key, operation, context and claims share a request,
     /// which saves most of the cost of each. Each call still gets its own result, and nodes log and
-    /// count each item. A call waits for others only while two such requests run, and at most 10 ms.
+    /// count each item. Other concurrent calls keep their own requests, which travel in one message.
+    /// A call waits for either only while two such requests or messages run, and at most 10 ms.
     #[must_use]
     pub fn share_requests(mut self) -> Self {
         self.shares_requests = true;
@@ -243,6 +245,7 @@ impl ClientBuilder {
                 .behind_admission(self.caller_claims.is_some()),
             callers: self.caller_claims.take().map(Callers::new),
             sharing: self.shares_requests.then(Default::default),
+            bundling: Sharing::default(),
             canary_demands: CanaryDemands::default(),
             statements,
             demands: KnownDemands::default(),

@@ -26,8 +26,11 @@ pub use status::{ClusterStatus, NodeStatus};
 
 use crate::{
     error::Error,
-    network::transport::{Details, KeyStates, NodeSaid, Question, Records, Reply, ReplyOutcome},
+    network::transport::{
+        Details, KeyStates, NodeSaid, Question, Records, Replies, Reply, ReplyOutcome,
+    },
 };
+use quorate_crypto::MAX_COMMITTEE;
 use quorate_quorum::PoolError;
 use quorate_rpc::{EndpointError, TlsError, v1};
 use quorate_types::NodeIndex;
@@ -89,7 +92,26 @@ fn reply(answer: v1::NodeAnswer) -> Option<Reply> {
     Some(Reply { node: answer.node, outcome, also })
 }
 
-fn avoided(question: &Question) -> Vec<u32> {
+/// Takes the replies to one request out of the response to its bundle, except those under a node's
+/// common seal.
+pub(crate) fn bundled_replies(response: &mut v1::BundleResponse, at: usize) -> (Replies, Details) {
+    let failures = response.failures.iter().take(MAX_COMMITTEE);
+    let mut failures: Vec<_> = failures.map(|f| (f.node, f.reason.clone())).collect();
+    let mut answers = Vec::new();
+    for v1::NodeBundle { node, answers: own, .. } in response.nodes.iter_mut().take(MAX_COMMITTEE) {
+        let Some(v1::BundledAnswer { answer, failure }) = own.get_mut(at).map(take) else {
+            continue;
+        };
+        match answer {
+            Some(answer) => answers.push(v1::NodeAnswer { node: *node, ..answer }),
+            None => failures.push((*node, failure)),
+        }
+    }
+    let details = details(answers.iter_mut());
+    (Replies { answers: answers.into_iter().filter_map(reply).collect(), failures }, details)
+}
+
+pub(crate) fn avoided(question: &Question) -> Vec<u32> {
     question.avoid.iter().map(|i| u32::from(i.get())).collect()
 }
 

@@ -311,4 +311,21 @@ pub trait Transport: Send + Sync {
     ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
         self.evaluate_with(question, statements, deadline)
     }
+
+    /// Returns whether [`Transport::evaluate_bundle`] is worth waiting for. Not a stable interface.
+    #[doc(hidden)]
+    fn takes_bundles(&self) -> bool {
+        false
+    }
+
+    /// Sends many requests in one message. Returns `None` if nothing was decided, and they have to go
+    /// one by one. Not a stable interface.
+    #[doc(hidden)]
+    fn evaluate_bundle(
+        &self,
+        _bundle: v1::Bundle,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Option<v1::BundleResponse>, Fault>> {
+        Box::pin(async { Ok(None) })
+    }
 }

@@ -13,7 +13,7 @@ use crate::{
     error::{CiphertextError, Error},
     key::Key,
     operation::wrap::{Committed, KeyInput, Unwrapping, hybrid::Sealed as SealedData},
-    request::{Failed, max_items, report::Report, sharing::MAX_SHARED},
+    request::{Failed, batch, max_items, report::Report, sharing::MAX_SHARED},
 };
 use quorate_crypto::{
     SecretBytes,
@@ -83,7 +83,9 @@ impl Client {
     }
 
     /// Decrypts many ciphertexts under one context, and returns a result for each, in order. One
-    /// request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28, or the key is hybrid).
+    /// request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28, or the key is hybrid),
+    /// and the requests for different keys travel together. [`Client::decrypt_each`] takes a context for
+    /// each ciphertext.
     ///
     /// ```no_run
     /// # use quorate_sdk::{Client, EncryptionContext};
@@ -134,55 +136,70 @@ impl Client {
             results.push(added.err().map(|error| Err(error.into())));
         }
         // Ask a quorum for each group's payload keys, and open the payloads locally.
-        let (mut report, is_mixed) = (Report::default(), groups.len() > 1);
-        for ((name, version, purpose), heads) in groups {
-            let key = match self.named_key(&name, version, purpose).await {
-                Ok(key) => key,
-                // An unknown key spoils only the ciphertexts that name it.
-                Err(Error::Ciphertext(error)) => {
-                    for (at, ..) in heads {
-                        results[at] = Some(Err(error.clone().into()));
-                    }
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
-            let (mut group, mut payloads) = (Group::new(purpose), BTreeMap::new());
-            for (at, head, rest) in heads {
-                match group.push(at, head, rest, &key) {
-                    Ok(payload) => drop(payloads.insert(at, payload)),
-                    Err(error) => results[at] = Some(Err(error.into())),
-                }
-            }
-            // A group that exceeds one request takes several.
-            while !group.places.is_empty() {
-                let rest = group.split_off(group.places.len().min(max_items(&key)));
-                let places = group.places.clone();
-                let (opened, batch_report) = match self.open_group(&key, group, context).await {
-                    // No retry would help, and the other versions' data must stay within reach.
-                    Err(Error::Refused {
-                        reason: reason @ RefusalReason::Destroyed,
-                        nodes,
-                        ..
-                    }) if is_mixed => {
-                        for at in places.into_iter().chain(rest.places) {
-                            let nodes = nodes.clone();
-                            results[at] = Some(Err(Error::Refused { reason, nodes, item: None }));
-                        }
-                        break;
-                    }
-                    other => other?,
-                };
-                report.merge(batch_report);
-                for (at, payload_key) in opened {
-                    let plaintext = payload_key.and_then(|key| payload::open(&key, payloads[&at]));
-                    results[at] = Some(plaintext.map_err(Error::from));
-                }
-                group = rest;
-            }
+        let (mut report, is_mixed, mut calls) = (Report::default(), groups.len() > 1, Vec::new());
+        for (id, heads) in groups {
+            calls.push((heads.len(), self.decrypt_group(id, heads, context, is_mixed)));
+        }
+        for group in self.in_bundles(calls).await {
+            let (opened, group_report) = group?;
+            opened.into_iter().for_each(|(at, result)| results[at] = Some(result));
+            report.merge(group_report);
         }
         let missing = || Err(Error::internal("the item has no result"));
         Ok((results.into_iter().map(|r| r.unwrap_or_else(missing)).collect(), report))
+    }
+
+    /// Decrypts the ciphertexts of a batch that name one key version. Each has its position, its head and
+    /// the bytes that follow.
+    async fn decrypt_group(
+        &self,
+        (name, version, purpose): (KeyName, KeyVersion, Purpose),
+        heads: Vec<(usize, Sealed, &[u8])>,
+        context: &EncryptionContext,
+        is_mixed: bool,
+    ) -> Result<(Vec<(usize, Result<Plaintext, Error>)>, Report), Error> {
+        let (mut results, mut report) = (Vec::new(), Report::default());
+        let key = match self.named_key(&name, version, purpose).await {
+            Ok(key) => key,
+            // An unknown key spoils only the ciphertexts that name it.
+            Err(Error::Ciphertext(error)) => {
+                results.extend(heads.into_iter().map(|(at, ..)| (at, Err(error.clone().into()))));
+                return Ok((results, report));
+            }
+            Err(error) => return Err(error),
+        };
+        let (mut group, mut payloads) = (Group::new(purpose), BTreeMap::new());
+        for (at, head, rest) in heads {
+            match group.push(at, head, rest, &key) {
+                Ok(payload) => drop(payloads.insert(at, payload)),
+                Err(error) => results.push((at, Err(error.into()))),
+            }
+        }
+        // A group that exceeds one request takes several.
+        while !group.places.is_empty() {
+            let rest = group.split_off(group.places.len().min(max_items(&key)));
+            let places = group.places.clone();
+            let (opened, batch_report) = match self.open_group(&key, group, context).await {
+                // No retry would help, and the other versions' data must stay within reach.
+                Err(Error::Refused {
+                    reason: reason @ RefusalReason::Destroyed, nodes, ..
+                }) if is_mixed => {
+                    for at in places.into_iter().chain(rest.places) {
+                        let nodes = nodes.clone();
+                        results.push((at, Err(Error::Refused { reason, nodes, item: None })));
+                    }
+                    break;
+                }
+                other => other?,
+            };
+            report.merge(batch_report);
+            for (at, payload_key) in opened {
+                let plaintext = payload_key.and_then(|key| payload::open(&key, payloads[&at]));
+                results.push((at, plaintext.map_err(Error::from)));
+            }
+            group = rest;
+        }
+        Ok((results, report))
     }
 
     /// Decrypts a ciphertext and encrypts it under another key or a newer version. The plaintext
@@ -240,7 +257,12 @@ impl Client {
         purpose: Purpose,
     ) -> Result<Key, Error> {
         // Aliases are not resolved: a ciphertext binds the key's own name, and an alias can move.
-        let key = self.0.key_version(name, version).await.map_err(|error| match error {
+        let lookup = self.0.key_version(name, version);
+        let key = match batch::turn().filter(|_| self.0.trusted.cached(name, version).is_none()) {
+            Some(turn) => Box::pin(turn.look_up((name.clone(), version), lookup)).await,
+            None => lookup.await,
+        };
+        let key = key.map_err(|error| match error {
             Error::UnknownKey { name, .. } => CiphertextError::UnknownKey { name, version }.into(),
             other => other,
         })?;

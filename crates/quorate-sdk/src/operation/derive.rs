@@ -8,13 +8,14 @@ use crate::{
     error::Error,
     key::Key,
     request::{
-        AnswerCheck, Call, Collection, Failed, Work, max_items, report::Report, sharing::MAX_SHARED,
+        AnswerCheck, Bundling, Call, Collection, Failed, Work, answers::Beside, max_items,
+        report::Report, sharing::MAX_SHARED,
     },
 };
 use quorate_crypto::{
     SecretBytes,
     dleq::Proof,
-    voprf::{Batch, OUTPUT_LEN, VerifiedPartials, private_input},
+    voprf::{Batch, BlindedElement, OUTPUT_LEN, VerifiedPartials, private_input},
 };
 use quorate_host::sync;
 use quorate_rpc::BoxFuture;
@@ -171,8 +172,10 @@ impl Work for Deriving<'_> {
 
 async fn attempt(batch: &Batch, mut call: Call<'_>) -> Result<(Vec<Derived>, Report), Failed> {
     let check = ProofCheck { key: call.key, batch, verified: Mutex::default() };
+    let points = batch.elements().iter().map(BlindedElement::encoded).collect();
+    let bundling = Bundling { points, ..Bundling::default() };
     // `true` asks for proofs at once, since no commitment would reveal a wrong result.
-    let quorum = Collection::new(&mut call, &check, true)?.gather(None).await?;
+    let quorum = Collection::new(&mut call, &check, true)?.bundled(bundling).gather(None).await?;
     let mut verified = check.verified.into_inner().unwrap_or_else(PoisonError::into_inner);
     // More than `t` answers may have verified. Use those of the nodes that the report names.
     let nodes: Vec<_> =
@@ -198,6 +201,21 @@ impl AnswerCheck for ProofCheck<'_> {
         // The RFC's proof has no place for the request's hash. The fresh blinds tie it to this
         // batch, and the answer's seal to this request.
         let Ok(partials) = self.batch.verify(&public, &answer.partials, &proof) else {
+            return false;
+        };
+        sync::lock(&self.verified).insert(node, partials);
+        true
+    }
+
+    fn accepts_with(
+        &self,
+        node: NodeIndex,
+        request: Hash,
+        answer: &Answer,
+        beside: Beside,
+    ) -> bool {
+        let Beside::Joint(verdict) = beside else { return self.accepts(node, request, answer) };
+        let Some(Ok(partials)) = verdict.map(|proved| self.batch.accept(&proved)) else {
             return false;
         };
         sync::lock(&self.verified).insert(node, partials);

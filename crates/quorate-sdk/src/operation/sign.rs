@@ -14,13 +14,15 @@ use crate::{
     client::Client,
     error::{Error, released},
     key::Key,
-    request::{Call, Collection, Exact, Failed, Work, max_items, report::Report},
+    request::{Bundling, Call, Collection, Exact, Failed, Work, max_items, report::Report},
 };
 use check::{DrawCheck, ShareCheck};
 use older::advise_upgrade;
 use pool::{Drawn, PoolId, REFILL_PAIRS};
 use quorate_board::approvals::Item;
-use quorate_crypto::frost::{AggregateError, NonceCommitments, SIGNATURE_LEN, SigningSet};
+use quorate_crypto::frost::{
+    AggregateError, COMMITMENTS_LEN, NonceCommitments, SIGNATURE_LEN, SigningSet,
+};
 use quorate_rpc::BoxFuture;
 use quorate_types::{
     EncryptionContext, Format, NodeIndex, Operation, RefusalReason,
@@ -372,7 +374,11 @@ async fn draw(
     // Commitments are decoded on arrival, while a bad one can be blamed on its node. In a signing
     // request it would make the honest signers refuse.
     let check = DrawCheck::new(order.count);
-    let quorum = Collection::new(call, &check, false)?.gather(first).await?;
+    // A signature that comes alone asks for no hints, which would cost it a round trip at an earlier
+    // coordinator.
+    let hints = (count >= REFILL_PAIRS).then(Vec::new);
+    let bundling = Bundling { nonces: count, hints, ..Bundling::default() };
+    let quorum = Collection::new(call, &check, false)?.bundled(bundling).gather(first).await?;
     let mut drawn = check.into_drawn();
     // A hedged request can bring the pairs of more than `t` nodes.
     drawn.retain(|node, _| quorum.partials.iter().any(|(member, _)| member == node));
@@ -396,7 +402,17 @@ async fn ask(
     let set = signers.keys().copied().collect();
     let check = ShareCheck { longest: messages.iter().map(|m| m.len()).max().unwrap_or(0) };
     // Each share depends on the whole set, so no other node can replace a slow one.
-    Collection::new(call, &check, false)?.gather_exactly(&set).await
+    let bundling = Bundling { hints: hints(messages.len(), signers), ..Bundling::default() };
+    Collection::new(call, &check, false)?.bundled(bundling).gather_exactly(&set).await
+}
+
+/// Returns the hints for each signer of each message, with zeros for those that are unknown; `None` if
+/// all are.
+fn hints(messages: usize, signers: &BTreeMap<NodeIndex, Vec<Drawn>>) -> Option<Vec<u8>> {
+    let pairs = (0..messages).flat_map(|at| signers.values().map(move |drawn| &drawn[at].points));
+    let hints: Vec<_> = pairs.map(NonceCommitments::hints).collect();
+    let bytes = hints.iter().flat_map(|hints| hints.unwrap_or([0; COMMITMENTS_LEN]));
+    hints.iter().any(Option::is_some).then(|| bytes.collect())
 }
 
 /// Pairs each message with its signers' decoded commitments.
@@ -438,8 +454,8 @@ fn pool_id(key: &Key) -> PoolId {
 /// Returns how many messages of length `longest` fit into one request.
 fn max_messages(key: &Key, longest: usize) -> usize {
     let signers = key.public().committee.threshold().as_usize();
-    // 64 bytes cover an item's format tag, epoch and length fields.
-    let item = 64 + signers * SignerCommitments::LEN + longest;
+    // 64 bytes cover an item's format tag, epoch and length fields. Hints are as long as commitments.
+    let item = 64 + signers * (SignerCommitments::LEN + COMMITMENTS_LEN) + longest;
     // `chunks` panics for a size of zero.
     max_items(key).min(MAX_MESSAGES).min(MAX_BYTES / item).max(1)
 }

@@ -15,8 +15,8 @@ use crate::{
     key::Key,
     operation::decrypt::Plaintext,
     request::{
-        AnswerCheck, Call, Collection, Failed, Quorum, Work, max_items, report::Report,
-        sharing::MAX_SHARED,
+        AnswerCheck, Bundling, Call, Collection, Failed, Quorum, Work, answers::Beside, max_items,
+        report::Report, sharing::MAX_SHARED,
     },
 };
 use checked::CombinedTwice;
@@ -326,13 +326,20 @@ impl Work for Proven<'_> {
 impl Proven<'_> {
     async fn run(&self, mut call: Call<'_>) -> Result<(Vec<OneTimeKey>, Report), Failed> {
         let inputs: Vec<&KeyInput> = self.inputs.iter().collect();
-        let check = ProofCheck::new(&call, &inputs)?;
-        let quorum = Collection::new(&mut call, &check, true)?.gather(None).await?;
+        let quorum = proved_quorum(&mut call, &inputs).await?;
         let keys = combine(&call, &inputs, &quorum).into_iter().collect::<Result<_, _>>();
         // Every partial is proved, so no node can have caused a failure here.
         let keys = keys.map_err(Error::internal)?;
         Ok((keys, call.report(&quorum)))
     }
+}
+
+/// Collects partials that each node has proved, alone or with those of other requests.
+async fn proved_quorum(call: &mut Call<'_>, inputs: &[&KeyInput]) -> Result<Quorum, Failed> {
+    let check = ProofCheck::new(call, inputs)?;
+    let points = check.points.iter().map(WrapPoint::encoded).collect();
+    let bundling = Bundling { points, ..Bundling::default() };
+    Collection::new(call, &check, true)?.bundled(bundling).gather(None).await
 }
 
 /// A ciphertext that waits for its one-time key.
@@ -376,7 +383,8 @@ impl Unwrapping<'_> {
     /// with proofs.
     async fn run(&self, mut call: Call<'_>) -> Result<Opened, Failed> {
         let inputs: Vec<&KeyInput> = self.items.iter().map(|i| &i.inputs).collect();
-        let fast = Collection::new(&mut call, &Unproved, false)?.divided().gather(None).await?;
+        let collection = Collection::new(&mut call, &Unproved, false)?.divided();
+        let fast = collection.bundled(Bundling::default()).gather(None).await?;
         let keys = self.opened(&call, &inputs, &fast);
         if keys.iter().all(Result::is_ok) {
             return Ok((keys, call.report(&fast)));
@@ -473,5 +481,18 @@ impl AnswerCheck for ProofCheck<'_> {
         // The values of a hybrid key follow the partials.
         let partials = &answer.partials[..self.points.len()];
         wrap::verify(&context.to_bytes(), &public, &self.points, partials, &proof).is_ok()
+    }
+
+    fn accepts_with(
+        &self,
+        node: NodeIndex,
+        request: Hash,
+        answer: &Answer,
+        beside: Beside,
+    ) -> bool {
+        match beside {
+            Beside::Joint(verdict) => verdict.is_some(),
+            Beside::Nothing | Beside::Hints(_) => self.accepts(node, request, answer),
+        }
     }
 }

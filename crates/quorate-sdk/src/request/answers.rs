@@ -1,6 +1,8 @@
 //! The opening of sealed answers and the verification of refusals. A reply that does not verify is
 //! discarded, and `blame.rs` decides whose fault that is.
 
+pub(crate) mod enclosed;
+
 use crate::{
     network::transport::{Reply, ReplyOutcome},
     timing::CLOCK_SLACK_MILLIS,
@@ -8,6 +10,7 @@ use crate::{
 use quorate_crypto::{
     IdentityKey, PublicKey,
     answer::{OpeningSession, ReplyKey},
+    dleq::joint::Proved,
     kem,
     tdh2::Divisor,
 };
@@ -27,11 +30,22 @@ use zeroize::Zeroizing;
 /// The limit for cached sessions: several for each of 64 nodes. A full cache is emptied.
 const MAX_SESSIONS: usize = 1024;
 
+/// A node with the verified content of its reply, or the reply's defect.
+pub(crate) type Read = Result<(NodeIndex, Response), Discarded>;
+
+/// What an answer in a bundle has beside its words.
+pub(crate) enum Beside {
+    Nothing,
+    /// The hints for the nonce commitments in the words.
+    Hints(Vec<[u8; 32]>),
+    /// The verdict on the joint proof that covers the words; `None` if it is false.
+    Joint(Option<Proved>),
+}
+
 /// The verified content of a node's reply.
-#[derive(Debug)]
 pub(crate) enum Response {
     /// Partials of this epoch's share, divided and sealed by the node itself.
-    Answered(EpochName, Answer, Divisor),
+    Answered(EpochName, Answer, Divisor, Beside),
     /// An authentic answer under an answer key that is not valid by the client's clock.
     Outdated,
     /// A refusal with the node's valid signature.
@@ -82,6 +96,8 @@ pub(crate) struct AnswerOpener {
     /// The ML-KEM key with its encoded card, made for the first request.
     inner_key: OnceLock<(kem::SecretKey, Vec<u8>)>,
     inner_sessions: Mutex<HashMap<kem::Capsule, Arc<kem::OpeningSession>>>,
+    /// The session of each node's last answer to a bundle.
+    named_sessions: Mutex<enclosed::Named>,
 }
 
 /// The member's identity, its encoded answer key card, and the encapsulated key.
@@ -92,8 +108,8 @@ impl AnswerOpener {
     pub(crate) fn new(client: PublicKey) -> Self {
         // The key exists only in memory, so recorded answers are unreadable once it is dropped.
         let reply_key = ReplyKey::generate(&mut rand::rng());
-        let (sessions, inner_key, inner_sessions) = Default::default();
-        Self { reply_key, client, sessions, inner_key, inner_sessions }
+        let (sessions, inner_key, inner_sessions, named_sessions) = Default::default();
+        Self { reply_key, client, sessions, inner_key, inner_sessions, named_sessions }
     }
 
     /// Returns the card with which nodes seal their answers under ML-KEM too.
@@ -135,7 +151,8 @@ impl AnswerOpener {
         if sealed.request != expected.request {
             return Err("answers another request".into());
         }
-        let session = self.session(&sealed, expected)?;
+        let Expected { fingerprint, committee, .. } = expected;
+        let session = self.session(&sealed.key, &sealed.encapsulated, fingerprint, committee)?;
         // The seal covers request, node and epoch, so a coordinator cannot relabel the partials.
         let aad = SealedAnswer::associated_data(&expected.request, node, &sealed.epoch);
         let open = |divisor: Divisor| {
@@ -144,9 +161,8 @@ impl AnswerOpener {
             plain.map(|plain| (Zeroizing::new(plain), divisor))
         };
         // The seal also proves whether the node has divided its partials. An older one has not.
-        let (plain, divisor) = open(expected.divisor)
-            .or_else(|_| open(Divisor::ONE))
-            .map_err(|_| "does not open: it was changed, or sealed for somebody else")?;
+        let (plain, divisor) =
+            open(expected.divisor).or_else(|_| open(Divisor::ONE)).map_err(|_| CLOSED)?;
         // Only now is it certain that the node chose this answer key.
         if !is_valid(&sealed.key, expected.now) {
             return Ok((node, Response::Outdated));
@@ -154,53 +170,53 @@ impl AnswerOpener {
         // A node of an earlier release ignores the card.
         let is_inner = plain.starts_with(InnerAnswer::KIND.as_bytes());
         let plain = if is_inner { self.open_inner(&plain) } else { Some(plain) };
-        let plain = plain.ok_or("has an inner seal that does not open")?;
+        let plain = plain.ok_or(INNER_CLOSED)?;
         let answer = Answer::from_bytes(&plain).map_err(|_| "holds no partials")?;
-        Ok((node, Response::Answered(sealed.epoch, answer, divisor)))
+        Ok((node, Response::Answered(sealed.epoch, answer, divisor, Beside::Nothing)))
     }
 
     fn open_inner(&self, bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let InnerAnswer { capsule, counter, sealed } = InnerAnswer::from_bytes(bytes).ok()?;
+        self.inner_session(&capsule)?.open(counter, &sealed)
+    }
+
+    fn inner_session(&self, capsule: &kem::Capsule) -> Option<Arc<kem::OpeningSession>> {
         let (key, _) = self.inner_key.get()?;
-        let session = {
-            let mut sessions = sync::lock(&self.inner_sessions);
-            if sessions.len() >= MAX_SESSIONS {
-                sessions.clear();
-            }
-            let join = || Arc::new(kem::OpeningSession::new(key, &capsule));
-            Arc::clone(sessions.entry(capsule).or_insert_with(join))
-        };
-        session.open(counter, &sealed)
+        let mut sessions = sync::lock(&self.inner_sessions);
+        if sessions.len() >= MAX_SESSIONS {
+            sessions.clear();
+        }
+        let join = || Arc::new(kem::OpeningSession::new(key, capsule));
+        Some(Arc::clone(sessions.entry(*capsule).or_insert_with(join)))
     }
 
     fn session(
         &self,
-        sealed: &SealedAnswer,
-        expected: &Expected<'_>,
+        card: &AnswerKeyCard,
+        encapsulated: &[u8; 32],
+        fingerprint: &Fingerprint,
+        committee: &Committee,
     ) -> Result<Arc<OpeningSession>, &'static str> {
         // Check membership before the cache: a session may stem from another key's committee.
-        let member = expected.committee.member(sealed.key.node).ok_or(STRANGER)?;
+        let member = committee.member(card.node).ok_or(STRANGER)?;
         let mut w = Writer::new();
         // A successor inherits a node's index, but must not inherit its verified cards.
         member.identity.write(&mut w);
-        sealed.key.write(&mut w);
+        card.write(&mut w);
         // One answer key serves many sessions, and each has another encapsulated key.
-        w.raw(&sealed.encapsulated);
+        w.raw(encapsulated);
         let id = SessionId(w.finish());
         if let Some(known) = self.sessions().get(&id) {
             return Ok(Arc::clone(known));
         }
         // HPKE proves only that the owner of the answer key sealed. The card ties that key to the
         // node; without it a coordinator could answer under a key of its own.
-        sealed
-            .key
-            .verify(expected.fingerprint, &member.identity)
+        card.verify(fingerprint, &member.identity)
             .map_err(|_| "is sealed under a key that the node does not vouch for")?;
         // The session is bound to cluster, node and client, so it opens for no other pair.
-        let info = SealedAnswer::session_info(expected.fingerprint, sealed.key.node, &self.client);
-        let session =
-            OpeningSession::new(&self.reply_key, &sealed.key.public, &sealed.encapsulated, &info)
-                .map_err(|_| "is sealed under a key of small order")?;
+        let info = SealedAnswer::session_info(fingerprint, card.node, &self.client);
+        let session = OpeningSession::new(&self.reply_key, &card.public, encapsulated, &info)
+            .map_err(|_| "is sealed under a key of small order")?;
         let session = Arc::new(session);
         let mut sessions = self.sessions();
         // Emptying the cache is safe, because a session can be rebuilt from any of its answers.
@@ -241,6 +257,8 @@ fn refusal(bytes: &[u8], expected: &Expected<'_>) -> Result<(NodeIndex, Response
 /// The description of [`Response::Outdated`] in error texts.
 pub(crate) const OUTDATED: &str =
     "is sealed under an answer key that is not valid now; check the clocks";
+const CLOSED: &str = "does not open: it was changed, or sealed for somebody else";
+const INNER_CLOSED: &str = "has an inner seal that does not open";
 const STRANGER: &str = "is of a node that holds no share of this key";
 const CROSSED: &str = "is another node's answer";
 
@@ -270,9 +288,8 @@ mod tests {
         for (seeds, is_accepted) in [([1, 2, 3], true), ([9, 2, 3], false)] {
             let member = |(i, seed)| Member { index: index(i), identity: identity(seed).public() };
             let committee = &Committee::new((1..).zip(seeds).map(member).collect(), 2).unwrap();
-            let expected =
-                Expected { fingerprint, committee, request, now: Millis(0), divisor: Divisor::ONE };
-            assert_eq!(opener.session(&sealed, &expected).is_ok(), is_accepted);
+            let session = opener.session(&sealed.key, &sealed.encapsulated, fingerprint, committee);
+            assert_eq!(session.is_ok(), is_accepted);
         }
     }
 }

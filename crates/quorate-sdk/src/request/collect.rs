@@ -7,12 +7,13 @@ use crate::{
     },
     network::{
         api::node_index,
-        transport::{Details, Replies, Reply, ReplyOutcome},
+        transport::{Details, Question, Replies, Reply, ReplyOutcome},
     },
     request::{
-        AnswerCheck, Call, Failed, Partials, Quorum, Signed,
-        answers::{Discarded, Expected, OUTDATED, Response},
+        AnswerCheck, Bundling, Call, Failed, Partials, Quorum, Signed,
+        answers::{Beside, Discarded, Expected, OUTDATED, Read, Response},
         blame::Suspicion,
+        bundle::Round,
         release::UNRELEASED,
         report::Report,
     },
@@ -135,6 +136,8 @@ pub(crate) struct Collection<'c, 'a> {
     opened: Vec<NodeIndex>,
     /// Members that the items do not name as signers.
     outsiders: Vec<NodeIndex>,
+    /// Present until the first round, if that may travel in a bundle.
+    bundling: Option<Bundling>,
 }
 
 impl<'c, 'a> Collection<'c, 'a> {
@@ -158,10 +161,16 @@ impl<'c, 'a> Collection<'c, 'a> {
             failures: BTreeMap::new(),
             opened: Vec::new(),
             outsiders: Vec::new(),
+            bundling: None,
         })
     }
 
-    /// Asks for divided partials, which combine faster. Proofs cover only plain ones.
+    /// Lets the first round travel in a bundle.
+    pub(crate) fn bundled(self, bundling: Bundling) -> Self {
+        Self { bundling: Some(bundling), ..self }
+    }
+
+    /// Asks for divided partials, which combine faster. A single request's proof covers only plain ones.
     pub(crate) fn divided(self) -> Self {
         let committee: Vec<NodeIndex> = self.call.key.public().committee.indices().collect();
         Self { divisor: Divisor::for_committee(&committee), ..self }
@@ -243,20 +252,17 @@ impl<'c, 'a> Collection<'c, 'a> {
             // Earlier rounds' answers stay valid, since they refer to the same request.
             let want = t - self.answers.len();
             let question = self.call.question(&self.signed, avoid, want);
-            let deadline = self.call.deadline;
-            let (replies, details) = match self.call.ask(question, self.divisor, deadline).await {
-                Ok(response) => response,
+            let round = match self.ask(question, self.call.deadline).await {
+                Ok(round) => round,
                 // An earlier round showed which nodes fail. Report them instead of a timeout.
                 Err(fault) if fault.kind == FaultKind::DeadlineExceeded && self.has_failures() => {
                     break;
                 }
                 Err(fault) => return Err(Error::party(&self.call.party, fault).into()),
             };
-            // Details come first, because they decide how a `Busy` refusal is treated.
-            self.note(&details);
-            // Learn which members lack a demanded canary before their answers can count.
-            self.call.screen_canaries(&details).await?;
-            let has_progressed = self.absorb_and_journal(replies, &details).await?;
+            // The nodes of a bundle were chosen for all its requests, so others may still answer this one.
+            let was_bundled = round.enclosed.is_some();
+            let has_progressed = self.absorb_and_journal(round).await? || was_bundled;
             if self.answers.len() >= t {
                 return Ok(());
             }
@@ -286,11 +292,9 @@ impl<'c, 'a> Collection<'c, 'a> {
         // If a node of this set hangs, time must remain for another set.
         let soon = Deadline::after(self.call.client.timeout / 3);
         let deadline = self.call.deadline.min(soon);
-        let response = self.call.ask(question, self.divisor, deadline).await;
-        let (replies, details) = response.map_err(|fault| Error::party(&self.call.party, fault))?;
-        self.note(&details);
-        self.call.screen_canaries(&details).await?;
-        self.absorb_and_journal(replies, &details).await?;
+        let round = self.ask(question, deadline).await;
+        let round = round.map_err(|fault| Error::party(&self.call.party, fault))?;
+        self.absorb_and_journal(round).await?;
         if set.iter().all(|i| self.answers.contains_key(i)) {
             // A coordinator may add answers of nodes outside the set.
             let partials = self.answers.into_iter().filter(|(i, _)| set.contains(i)).collect();
@@ -300,6 +304,12 @@ impl<'c, 'a> Collection<'c, 'a> {
         let missing = (set.iter().filter(|i| !self.answers.contains_key(i)))
             .map(|i| (*i, (self.describe_absence(*i), self.refusals.get(i).map(|r| r.reason))));
         Ok(Exact::Some { missing: missing.collect() })
+    }
+
+    async fn ask(&mut self, question: Question, deadline: Deadline) -> Result<Round, Fault> {
+        self.call
+            .round(&self.signed, (question, self.divisor), self.bundling.take(), deadline)
+            .await
     }
 
     /// Returns the members that may still be asked.
@@ -365,33 +375,49 @@ impl<'c, 'a> Collection<'c, 'a> {
     }
 
     /// Records a round's replies like [`Self::absorb`], and its answers in the journal.
-    async fn absorb_and_journal(
-        &mut self,
-        mut replies: Replies,
-        details: &Details,
-    ) -> Result<bool, Failed> {
+    async fn absorb_and_journal(&mut self, round: Round) -> Result<bool, Failed> {
+        let Round { mut replies, ref details, enclosed } = round;
+        // Details come first, because they decide how a `Busy` refusal is treated.
+        self.note(details);
+        // Learn which members lack a demanded canary before their answers can count.
+        self.call.screen_canaries(details).await?;
         // Answers without the demanded cosignatures are removed before any is opened.
-        let dropped = self.call.drop_unreleased(self.signed.hash, &mut replies, details).await?;
+        let mut dropped =
+            self.call.drop_unreleased(self.signed.hash, &mut replies, details).await?;
+        let mut enclosed = enclosed.unwrap_or_default();
+        // The client may just have learnt of the demand. No answer under a common seal meets it.
+        if !enclosed.is_empty() && self.call.demanded_cosignatures()? > 0 {
+            let answered = enclosed.drain(..).filter(|(_, reads)| !reads.is_empty());
+            dropped.extend(answered.map(|(node, _)| u32::from(node.get())));
+        }
         let mut has_dropped = false;
         for node in dropped.into_iter().filter_map(node_index) {
             // A dropped answer settles its node too, so the next round asks another.
             has_dropped |= self.discarded.insert(node, UNRELEASED).is_none();
         }
         // No `?` yet: opened answers belong in the journal even if the request fails.
-        let absorbed = self.absorb(&replies).map(|has_progressed| has_progressed || has_dropped);
+        let absorbed =
+            self.absorb(&replies, enclosed).map(|has_progressed| has_progressed || has_dropped);
         let opened = std::mem::take(&mut self.opened);
         self.call.journal_answers(&self.signed, opened, details).await?;
         absorbed
     }
 
     /// Records a round's replies. Returns whether any node replied for the first time.
-    fn absorb(&mut self, replies: &Replies) -> Result<bool, Failed> {
+    fn absorb(
+        &mut self,
+        replies: &Replies,
+        enclosed: Vec<(NodeIndex, Vec<Read>)>,
+    ) -> Result<bool, Failed> {
         let before = self.open().len();
+        for (node, reads) in enclosed {
+            self.absorb_reads(node, reads);
+        }
         // Bound the work that a hostile coordinator can cause with a long list.
         for reply in replies.answers.iter().take(MAX_COMMITTEE) {
             // Only a node's first reply counts.
-            if node_index(reply.node).is_some_and(|node| !self.has_replied(node)) {
-                self.absorb_one(reply);
+            if let Some(node) = node_index(reply.node).filter(|node| !self.has_replied(*node)) {
+                self.absorb_one(node, reply);
             }
         }
         // A seized node answers although its canary has lapsed, so the client enforces the demand.
@@ -408,25 +434,30 @@ impl<'c, 'a> Collection<'c, 'a> {
         Ok(self.open().len() < before)
     }
 
-    fn absorb_one(&mut self, reply: &Reply) {
-        let call = &self.call;
+    fn absorb_one(&mut self, label: NodeIndex, reply: &Reply) {
+        let Call { client, cluster, key, .. } = *self.call;
         let expected = Expected {
-            fingerprint: call.cluster.fingerprint(),
-            committee: &call.key.public().committee,
+            fingerprint: cluster.fingerprint(),
+            committee: &key.public().committee,
             request: self.signed.hash,
-            now: (call.client.clock)(),
+            now: (client.clock)(),
             divisor: self.divisor,
         };
-        let known = call.key.public().epoch;
-        let mut answering_node = None;
-        // During a reshare a node answers under several epochs. Look for the known one.
         let also = reply.also.iter().map(|bytes| Reply {
             node: reply.node,
             outcome: ReplyOutcome::Sealed(bytes.clone()),
             also: Vec::new(),
         });
-        for reply in std::iter::once(reply.clone()).chain(also) {
-            let read = call.client.answers.read(&reply, &expected);
+        let replies = std::iter::once(reply.clone()).chain(also);
+        self.absorb_reads(label, replies.map(|reply| client.answers.read(&reply, &expected)));
+    }
+
+    /// Records what was sent in one node's name.
+    fn absorb_reads(&mut self, label: NodeIndex, reads: impl IntoIterator<Item = Read>) {
+        let known = self.call.key.public().epoch;
+        let mut answering_node = None;
+        // During a reshare a node answers under several epochs. Look for the known one.
+        for read in reads {
             // Any authentic answer is a use that the node must have logged, even a useless one.
             if let Ok((node, Response::Answered(..) | Response::Outdated)) = &read
                 && !self.opened.contains(node)
@@ -435,9 +466,11 @@ impl<'c, 'a> Collection<'c, 'a> {
             }
             match read {
                 Ok((_, Response::Refused(refusal))) => return self.refused(refusal),
-                Ok((node, Response::Answered(epoch, answer, divisor))) if epoch == known => {
+                Ok((node, Response::Answered(epoch, answer, divisor, beside)))
+                    if epoch == known =>
+                {
                     self.divisors.insert(node, divisor);
-                    return self.answered(node, answer);
+                    return self.answered(node, answer, beside);
                 }
                 // Partials of two epochs lie on different polynomials, and never combine.
                 Ok((node, Response::Answered(..))) => answering_node = Some(node),
@@ -447,12 +480,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                     self.discarded.insert(node, OUTDATED);
                     return;
                 }
-                Err(discarded) => {
-                    if let Some(node) = node_index(reply.node) {
-                        self.discard(node, discarded);
-                    }
-                    return;
-                }
+                Err(discarded) => return self.discard(label, discarded),
             }
         }
         // The node has answered, but only under other epochs.
@@ -472,10 +500,10 @@ impl<'c, 'a> Collection<'c, 'a> {
     }
 
     /// Records an opened answer. The node sealed it, so a malformed one proves that the node lies.
-    fn answered(&mut self, node: NodeIndex, answer: Answer) {
+    fn answered(&mut self, node: NodeIndex, answer: Answer, beside: Beside) {
         // The length check makes it safe to index the partials by item later.
         let honest = answer.partials.len() == self.check.length(self.call.items.len())
-            && self.check.accepts(node, self.signed.hash, &answer);
+            && self.check.accepts_with(node, self.signed.hash, &answer, beside);
         if !honest {
             self.call.findings.liars.insert(node);
             return;

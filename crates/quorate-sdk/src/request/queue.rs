@@ -129,11 +129,6 @@ impl Queue {
         self
     }
 
-    /// Returns the turns that the distance to the nodes adds.
-    pub(crate) fn turns_for_distance(&self) -> usize {
-        self.lock().window.limit() - NEAR_TURNS
-    }
-
     /// Runs `attempt` in its turn. If the cluster refuses a call that has waited for its turn, and the
     /// call `may_repeat`, it returns to the end of the queue: a refusal is only useful if it is prompt.
     pub(crate) async fn run<T, E: Failure, F: Future<Output = Result<T, E>>>(

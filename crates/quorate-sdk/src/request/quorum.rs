@@ -62,7 +62,7 @@ impl Quorum {
     /// The words after the partials of the `items` are never divided.
     pub(super) fn contradicts(&self, node: NodeIndex, plain: &Partials, items: usize) -> bool {
         let node_partials = self.partials.iter().filter(|(other, _)| *other == node);
-        // Multiply the divisor back in, since proved partials are never divided.
+        // Multiply the divisor back in, since partials with a proof of their own are never divided.
         node_partials.flat_map(|(_, partials)| partials.iter().zip(plain.iter()).enumerate()).any(
             |(at, (word, plain))| match at < items {
                 true => self.divisors[&node].restore(word) != Some(*plain),

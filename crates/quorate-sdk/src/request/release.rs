@@ -76,7 +76,7 @@ impl Call<'_> {
         Ok(short)
     }
 
-    fn demanded_cosignatures(&self) -> Result<usize, Error> {
+    pub(super) fn demanded_cosignatures(&self) -> Result<usize, Error> {
         let demands = self.client.pinned_demands(self.key.name())?;
         Ok(demands.cosignatures_among(self.client.cluster().roster().nodes.len()))
     }

@@ -4,6 +4,8 @@
 //! key, operation, context and claims. Nodes log and count every item, as in any batch. A call
 //! starts at once while few such requests run. Otherwise it gathers the calls that follow it, until
 //! one of those requests ends.
+//!
+//! The same rule puts requests with one [`Destination`] into a bundle.
 
 use crate::{
     error::{Error, released::MissingCause},
@@ -12,7 +14,9 @@ use crate::{
     timing::MAX_GATHERING,
 };
 use quorate_host::sync::lock;
-use quorate_types::{Claims, EncryptionContext, EpochName, KeyName, KeyVersion};
+use quorate_types::{
+    Claims, Committee, EncryptionContext, EpochName, KeyName, KeyVersion, NodeIndex,
+};
 use std::{
     any::{Any, TypeId},
     collections::{BTreeMap, HashMap},
@@ -48,6 +52,25 @@ impl Kind {
             claims: claims.pairs().clone(),
         }
     }
+}
+
+/// Everything that the requests of a bundle have in common, beside their client.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Destination {
+    /// The address in memory of the transport, which every waiting call keeps alive.
+    pub(crate) transport: usize,
+    pub(crate) committee: Committee,
+    pub(crate) avoid: Vec<NodeIndex>,
+    pub(crate) want: usize,
+}
+
+/// When a call sends a request, if it finds none to join.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// At once if a lane is free.
+    InLane,
+    /// Once the other calls of its task have joined, however many requests run.
+    WithBatch,
 }
 
 /// The running and the gathering requests. Each operation has its own types of input and output,
@@ -99,7 +122,7 @@ impl<K: Clone + Eq + std::hash::Hash> Sharing<K> {
     /// calls may share.
     pub(crate) async fn run<I, O, F>(
         &self,
-        kind: K,
+        (kind, start): (K, Start),
         inputs: Vec<I>,
         most: usize,
         request: impl Fn(Vec<I>) -> F,
@@ -110,11 +133,11 @@ impl<K: Clone + Eq + std::hash::Hash> Sharing<K> {
         F: Future<Output = Outputs<O>>,
     {
         let id = (TypeId::of::<Guest<I, O>>(), kind);
-        let shared = match self.join(&id, &inputs, most) {
+        let shared = match self.join(&id, start, &inputs, most) {
             Role::Guest(reply) => reply.await.ok(),
             Role::Host(gathering) => {
                 let mut lane = Lane { sharing: self, id, gathering };
-                let guests = lane.gather().await;
+                let guests = lane.gather(start).await;
                 if guests.is_empty() {
                     return request(inputs).await;
                 }
@@ -129,7 +152,7 @@ impl<K: Clone + Eq + std::hash::Hash> Sharing<K> {
         }
     }
 
-    fn join<I, O>(&self, id: &(TypeId, K), inputs: &[I], most: usize) -> Role<O>
+    fn join<I, O>(&self, id: &(TypeId, K), start: Start, inputs: &[I], most: usize) -> Role<O>
     where
         I: Clone + Send + 'static,
         O: Send + 'static,
@@ -142,13 +165,16 @@ impl<K: Clone + Eq + std::hash::Hash> Sharing<K> {
                 let (reply, outputs) = oneshot::channel();
                 *items += inputs.len();
                 guests.push(Box::new(Guest::<I, O> { inputs: inputs.to_vec(), reply }));
+                // A full request gains nothing by waiting, and a batch has just filled it.
+                if *items == most || start == Start::WithBatch {
+                    open.start.notify_one();
+                }
                 return Role::Guest(outputs);
             }
-            // A full request gains nothing by waiting.
             open.start.notify_one();
         }
         group.requests += 1;
-        group.open = (group.requests > LANES).then(|| {
+        group.open = (group.requests > LANES || start == Start::WithBatch).then(|| {
             let guests = Mutex::new((inputs.len(), Vec::new()));
             Arc::new(Gathering { guests, start: Notify::new() })
         });
@@ -158,10 +184,13 @@ impl<K: Clone + Eq + std::hash::Hash> Sharing<K> {
 
 impl<K: Eq + std::hash::Hash> Lane<'_, K> {
     /// Waits for a free lane, and returns the calls that have joined and still wait.
-    async fn gather<I: 'static, O: 'static>(&mut self) -> Vec<Guest<I, O>> {
+    async fn gather<I: 'static, O: 'static>(&mut self, start: Start) -> Vec<Guest<I, O>> {
         let Some(gathering) = self.gathering.clone() else { return Vec::new() };
-        // Requests to distant or silent nodes last long, and must not hold up others for that long.
-        let _ = timeout(MAX_GATHERING, gathering.start.notified()).await;
+        match start {
+            // Requests to distant or silent nodes last long, and must not hold up others for that long.
+            Start::InLane => _ = timeout(MAX_GATHERING, gathering.start.notified()).await,
+            Start::WithBatch => tokio::task::yield_now().await,
+        }
         if let Some(group) = lock(&self.sharing.0).get_mut(&self.id) {
             group.close(self.gathering.take());
         }
@@ -220,7 +249,7 @@ fn distribute<I, O>(
 
 /// Copies an outage or an overload, which a request for each call would only worsen. Any other
 /// error may be due to one item or to their number, as at a grant's limit.
-fn copy_outage(error: &Error) -> Option<Error> {
+pub(crate) fn copy_outage(error: &Error) -> Option<Error> {
     match error {
         Error::Party { party, fault } if error.is_outage() => {
             Some(Error::Party { party: party.clone(), fault: fault.clone() })

@@ -550,6 +550,25 @@ impl Transport for CoordinatorTransport {
             Ok((replies, details))
         })
     }
+
+    fn takes_bundles(&self) -> bool {
+        true
+    }
+
+    fn evaluate_bundle(
+        &self,
+        bundle: v1::Bundle,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Option<v1::BundleResponse>, Fault>> {
+        Box::pin(async move {
+            let bundle = &bundle;
+            let call = |pipeline: Pipeline| async move {
+                pipeline.send_bundle(|| bundle.clone(), deadline).await
+            };
+            let response = self.failover.call_pipeline(deadline, call).await?;
+            Ok(response.filter(|response| !response.declined))
+        })
+    }
 }
 
 fn keys(channel: Channel) -> KeysClient<Channel> {

@@ -6,7 +6,7 @@ use quorate_crypto::SecretBytes;
 use quorate_host::sync;
 use quorate_types::EncryptionContext;
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     hash::Hash,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
@@ -116,24 +116,40 @@ struct Entry<V> {
     value: V,
     since: Instant,
     uses: u64,
+    /// Its position in [`Table::order`].
+    number: u64,
 }
 
-struct Entries<K, V>(Mutex<HashMap<K, Entry<V>>>);
+struct Entries<K, V>(Mutex<Table<K, V>>);
+
+struct Table<K, V> {
+    entries: HashMap<K, Entry<V>>,
+    /// The same entries from the oldest to the newest, so that no miss has to look at all.
+    order: BTreeMap<u64, K>,
+}
 
 impl<K, V> Default for Entries<K, V> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self(Mutex::new(Table { entries: HashMap::new(), order: BTreeMap::new() }))
+    }
+}
+
+impl<K: Hash + Eq, V> Table<K, V> {
+    fn remove(&mut self, id: &K) {
+        if let Some(entry) = self.entries.remove(id) {
+            self.order.remove(&entry.number);
+        }
     }
 }
 
 impl<K: Hash + Eq + Clone, V: Clone> Entries<K, V> {
     /// Returns an entry and counts the use. Removes an entry that has reached a limit.
     fn take(&self, id: &K, limits: &CacheLimits) -> Option<V> {
-        let mut entries = self.lock();
-        let entry = entries.get_mut(id)?;
+        let mut table = self.lock();
+        let entry = table.entries.get_mut(id)?;
         // The age is measured by the monotonic clock, so setting the time back extends nothing.
         if entry.since.elapsed() >= limits.max_age || entry.uses >= limits.max_uses {
-            entries.remove(id);
+            table.remove(id);
             return None;
         }
         entry.uses += 1;
@@ -142,23 +158,28 @@ impl<K: Hash + Eq + Clone, V: Clone> Entries<K, V> {
 
     /// Adds an entry that has been used once.
     fn keep(&self, id: K, value: V, limits: &CacheLimits) {
-        let mut entries = self.lock();
+        let mut table = self.lock();
+        table.remove(&id);
+        let Table { entries, order } = &mut *table;
         // No timer runs, so this is where expired keys that are never requested get wiped.
-        entries.retain(|_, entry| entry.since.elapsed() < limits.max_age);
-        if entries.len() >= limits.max_entries && !entries.contains_key(&id) {
-            let oldest = entries.iter().min_by_key(|(_, entry)| entry.since);
-            if let Some(oldest) = oldest.map(|(id, _)| id.clone()) {
-                entries.remove(&oldest);
-            }
+        while let Some(oldest) = order.first_entry()
+            && (entries.len() >= limits.max_entries
+                || entries[oldest.get()].since.elapsed() >= limits.max_age)
+        {
+            entries.remove(&oldest.remove());
         }
-        entries.insert(id, Entry { value, since: Instant::now(), uses: 1 });
+        let number = order.last_key_value().map_or(0, |(newest, _)| newest + 1);
+        order.insert(number, id.clone());
+        entries.insert(id, Entry { value, since: Instant::now(), uses: 1, number });
     }
 
     fn clear(&self) {
-        self.lock().clear();
+        let mut table = self.lock();
+        table.entries.clear();
+        table.order.clear();
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<K, Entry<V>>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Table<K, V>> {
         sync::lock(&self.0)
     }
 }

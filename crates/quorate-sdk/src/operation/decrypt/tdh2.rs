@@ -8,7 +8,9 @@ use crate::{
     ciphertext::diagnose,
     error::CiphertextError,
     key::Key,
-    request::{AnswerCheck, Call, Collection, Failed, Quorum, Settled, Work, report::Report},
+    request::{
+        AnswerCheck, Bundling, Call, Collection, Failed, Quorum, Settled, Work, report::Report,
+    },
 };
 use quorate_crypto::{
     SecretBytes,
@@ -118,7 +120,8 @@ impl Attempt<'_> {
     /// asks again with proofs.
     async fn run(mut self) -> Result<Opened, Failed> {
         let check = Unproved { key: self.call.key, items: self.items, context: self.call.context };
-        let quorum = Collection::new(&mut self.call, &check, false)?.divided().gather(None).await?;
+        let collection = Collection::new(&mut self.call, &check, false)?.divided();
+        let quorum = collection.bundled(Bundling::default()).gather(None).await?;
         if let Some(sharing) = self.call.key.hybrid() {
             return Box::pin(self.open_hybrid(sharing, quorum)).await;
         }

@@ -1,7 +1,7 @@
 //! The checks of the answers to the two requests of a signature.
 
 use super::pool::Drawn;
-use crate::request::AnswerCheck;
+use crate::request::{AnswerCheck, answers::Beside};
 use quorate_crypto::frost::NonceCommitments;
 use quorate_host::sync;
 use quorate_types::{
@@ -13,8 +13,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// Accepts answers with valid nonce commitments. Keeps the decoded points, since decoding one costs
-/// as much as a multiplication.
+/// Accepts answers with valid nonce commitments. Keeps the decoded points, since decoding one without
+/// its hint costs as much as a multiplication.
 pub(super) struct DrawCheck {
     count: u16,
     decoded: Mutex<BTreeMap<NodeIndex, Vec<Drawn>>>,
@@ -37,8 +37,13 @@ impl AnswerCheck for DrawCheck {
         3 * usize::from(self.count)
     }
 
-    fn accepts(&self, node: NodeIndex, _: Hash, answer: &Answer) -> bool {
-        let Some(drawn) = decode(node, &answer.partials) else { return false };
+    fn accepts(&self, node: NodeIndex, request: Hash, answer: &Answer) -> bool {
+        self.accepts_with(node, request, answer, Beside::Nothing)
+    }
+
+    fn accepts_with(&self, node: NodeIndex, _: Hash, answer: &Answer, beside: Beside) -> bool {
+        let hints = if let Beside::Hints(hints) = beside { hints } else { Vec::new() };
+        let Some(drawn) = decode(node, &answer.partials, &hints) else { return false };
         sync::lock(&self.decoded).insert(node, drawn);
         true
     }
@@ -60,11 +65,11 @@ impl AnswerCheck for ShareCheck {
     }
 }
 
-fn decode(node: NodeIndex, words: &[[u8; 32]]) -> Option<Vec<Drawn>> {
+fn decode(node: NodeIndex, words: &[[u8; 32]], hints: &[[u8; 32]]) -> Option<Vec<Drawn>> {
     let drawn = SignerCommitments::from_words(node, words).ok()?;
-    let mut numbers = BTreeSet::new();
+    let (mut numbers, mut hints) = (BTreeSet::new(), hints.as_flattened().as_chunks().0.iter());
     let pairs = drawn.into_iter().map(|wire| {
-        let points = NonceCommitments::from_bytes(&wire.commitments).ok()?;
+        let points = NonceCommitments::from_hinted(&wire.commitments, hints.next()).ok()?;
         // A node uses each handle once, so a repeated one would spoil a later signature.
         numbers.insert(wire.handle).then_some(Drawn { wire, points })
     });

@@ -1,9 +1,9 @@
 //! Wrapping with a trial decryption that needs no second request.
 
-use super::{KeyInput, ProofCheck, Proven, ToWrap, Wrapped, combine, hybrid::Agreed};
+use super::{KeyInput, Proven, ToWrap, Wrapped, combine, hybrid::Agreed, proved_quorum};
 use crate::{
     error::Error,
-    request::{Call, Collection, Failed, Work, report::Report},
+    request::{Call, Failed, Work, report::Report},
 };
 use quorate_crypto::wrap::{Nonce, OneTimeKey};
 use quorate_rpc::BoxFuture;
@@ -58,8 +58,7 @@ impl Work for CombinedTwice<'_> {
                 return Ok((keys.map(|mut keys| keys.remove(0)), report));
             }
             let inputs: Vec<&KeyInput> = self.0.inputs.iter().collect();
-            let proofs = ProofCheck::new(&call, &inputs)?;
-            let quorum = Collection::new(&mut call, &proofs, true)?.gather(None).await?;
+            let quorum = proved_quorum(&mut call, &inputs).await?;
             let one_time_key = || {
                 let key = combine(&call, &inputs, &quorum).pop().expect("one result for each item");
                 key.map_err(|error| Error::Invalid(error.to_string()))

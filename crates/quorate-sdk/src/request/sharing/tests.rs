@@ -36,7 +36,10 @@ impl Rig {
 
     fn start(&self, calls: &[(u8, u32)]) -> Vec<JoinHandle<Option<u32>>> {
         let call = |rig: Self, (kind, input)| async move {
-            let outputs = rig.sharing.run(kind, vec![input], 4, |all| rig.request(all)).await;
+            let outputs = rig
+                .sharing
+                .run((kind, Start::InLane), vec![input], 4, |all| rig.request(all))
+                .await;
             outputs.ok().map(|(outputs, _)| outputs[0])
         };
         calls.iter().map(|one| tokio::spawn(call(self.clone(), *one))).collect()

@@ -1,0 +1,119 @@
+//! Batches whose items each have their own key and context.
+
+use crate::{
+    client::Client,
+    error::Error,
+    key::Key,
+    operation::{datakey::DataKey, decrypt::Plaintext, derive::Derived},
+};
+use quorate_types::EncryptionContext;
+
+/// An input of [`Client::encrypt_each`] or [`Client::derive_each`].
+#[derive(Clone, Copy)]
+pub struct Keyed<'a> {
+    /// The key version to use.
+    pub key: &'a Key,
+    /// The plaintext, or the input of a derivation.
+    pub data: &'a [u8],
+    /// The context of this item alone.
+    pub context: &'a EncryptionContext,
+}
+
+/// An input of [`Client::decrypt_each`].
+#[derive(Clone, Copy, Debug)]
+pub struct ToDecrypt<'a> {
+    /// A ciphertext or a stored data key, which names its key.
+    pub ciphertext: &'a [u8],
+    /// The same context as at encryption.
+    pub context: &'a EncryptionContext,
+}
+
+/// An input of [`Client::reencrypt_each`].
+#[derive(Clone, Copy, Debug)]
+pub struct ToReencrypt<'a> {
+    /// The ciphertext with its context.
+    pub from: ToDecrypt<'a>,
+    /// The key version of the result.
+    pub to: &'a Key,
+    /// The context of the result.
+    pub to_context: &'a EncryptionContext,
+}
+
+/// # Process a page of records
+///
+/// Each item is a request of its own: nodes decide, count and log it as if it came alone, and it has its
+/// own result or error. But the requests travel together, so 100 records take one round trip once their
+/// keys are known. Items with one key and context are cheaper still in [`Client::decrypt_batch`] and
+/// its relatives.
+///
+/// ```no_run
+/// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
+/// use quorate_sdk::{EncryptionContext, Keyed, ToDecrypt};
+///
+/// let key = client.key("tenant-7").await?;
+/// let first = EncryptionContext::from_pairs([("row", "1")])?;
+/// let second = EncryptionContext::from_pairs([("row", "2")])?;
+/// let items = [
+///     Keyed { key: &key, data: b"Alice", context: &first },
+///     Keyed { key: &key, data: b"Bob", context: &second },
+/// ];
+/// let stored = client.encrypt_each(&items).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+///
+/// let page = [
+///     ToDecrypt { ciphertext: &stored[0], context: &first },
+///     ToDecrypt { ciphertext: &stored[1], context: &second },
+/// ];
+/// for result in client.decrypt_each(&page).await {
+///     match result {
+///         Ok(plaintext) => println!("{} bytes", plaintext.len()),
+///         Err(error) => eprintln!("skipped: {error}"),
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
+impl Client {
+    /// Returns the result of [`Client::encrypt`] for each item, in order.
+    pub async fn encrypt_each(&self, items: &[Keyed<'_>]) -> Vec<Result<Vec<u8>, Error>> {
+        self.each(items.len(), |at| self.encrypt(items[at].key, items[at].data, items[at].context))
+            .await
+    }
+
+    /// Returns the result of [`Client::decrypt`] for each item, in order.
+    pub async fn decrypt_each(&self, items: &[ToDecrypt<'_>]) -> Vec<Result<Plaintext, Error>> {
+        self.each(items.len(), |at| self.decrypt(items[at].ciphertext, items[at].context)).await
+    }
+
+    /// Returns the result of [`Client::reencrypt`] for each item, in order.
+    pub async fn reencrypt_each(&self, items: &[ToReencrypt<'_>]) -> Vec<Result<Vec<u8>, Error>> {
+        let call = |at: usize| {
+            let ToReencrypt { from, to, to_context } = items[at];
+            self.reencrypt(from.ciphertext, from.context, to, to_context)
+        };
+        self.each(items.len(), call).await
+    }
+
+    /// Returns the result of [`Client::data_key`] for each key and context, in order.
+    pub async fn data_key_each(
+        &self,
+        items: &[(&Key, &EncryptionContext)],
+    ) -> Vec<Result<DataKey, Error>> {
+        self.each(items.len(), |at| self.data_key(items[at].0, items[at].1)).await
+    }
+
+    /// Derives a secret like [`Client::derive`] for each item, in order, under the version that it names.
+    pub async fn derive_each(&self, items: &[Keyed<'_>]) -> Vec<Result<Derived, Error>> {
+        let call = |at: usize| async move {
+            let Keyed { key, data, context } = items[at];
+            let (mut derived, _) = self.derive_with_report(key, &[data], context).await?;
+            derived.pop().ok_or_else(|| Error::internal("the input has no result"))
+        };
+        self.each(items.len(), call).await
+    }
+
+    /// Runs `call` for each position as one batch. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn each<F: Future>(&self, count: usize, call: impl Fn(usize) -> F) -> Vec<F::Output> {
+        self.in_bundles((0..count).map(|at| (1, call(at)))).await
+    }
+}
