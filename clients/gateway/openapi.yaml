@@ -20,6 +20,10 @@ security:
 - token: []
 tags:
 - name: Gateway
+- name: Records
+  description: Batches whose items each have their own key, context and claims, such as a page of records. An item is a request
+    of Gateway without `approval`, and has the result or the error that it would have alone. The results are in the order
+    of the items. Nodes decide and log each item, but a page of 100 takes only one round trip to them.
 - name: Signing
   description: 'Signatures with a choice of input, format and version, for Ed25519, ECDSA and RSA keys.
 
@@ -430,6 +434,106 @@ paths:
               schema:
                 type: string
                 format: binary
+        default:
+          $ref: '#/components/responses/Error'
+  /v1/encrypt-each:
+    post:
+      operationId: encryptEach
+      tags:
+      - Records
+      description: Does Gateway.Encrypt for each item.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/EncryptEachRequest'
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/EncryptEachResponse'
+        default:
+          $ref: '#/components/responses/Error'
+  /v1/decrypt-each:
+    post:
+      operationId: decryptEach
+      tags:
+      - Records
+      description: Does Gateway.Decrypt for each item.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/DecryptEachRequest'
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/DecryptEachResponse'
+        default:
+          $ref: '#/components/responses/Error'
+  /v1/reencrypt-each:
+    post:
+      operationId: reencryptEach
+      tags:
+      - Records
+      description: Does Gateway.Reencrypt for each item.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/ReencryptEachRequest'
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/EncryptEachResponse'
+        default:
+          $ref: '#/components/responses/Error'
+  /v1/generate-data-key-each:
+    post:
+      operationId: generateDataKeyEach
+      tags:
+      - Records
+      description: Does Gateway.GenerateDataKey for each item.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/GenerateDataKeyEachRequest'
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/GenerateDataKeyEachResponse'
+        default:
+          $ref: '#/components/responses/Error'
+  /v1/derive-each:
+    post:
+      operationId: deriveEach
+      tags:
+      - Records
+      description: Does Gateway.Derive for each item.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/DeriveEachRequest'
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/DeriveEachResponse'
         default:
           $ref: '#/components/responses/Error'
   /v1/list-signing-keys:
@@ -1522,6 +1626,182 @@ components:
           format: int64
           minimum: 0
           maximum: 4294967295
+    EncryptEachRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/EncryptRequest'
+          nullable: true
+    ItemError:
+      type: object
+      description: What the single call would have failed with.
+      required:
+      - error
+      - message
+      - code
+      - retryable
+      - retryAfterSeconds
+      properties:
+        error:
+          type: string
+          description: the word of the metadata `quorate-error`, such as "denied" or "badCiphertext"
+        message:
+          type: string
+        code:
+          type: string
+          description: as in `quorate-error-code`
+        retryable:
+          type: boolean
+          description: as in `quorate-retryable`
+        retryAfterSeconds:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 4294967295
+          description: 0 unless a pause is known
+    EncryptOutcome:
+      type: object
+      description: Has either a response or an error.
+      required:
+      - response
+      - error
+      properties:
+        response:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/EncryptResponse'
+        error:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/ItemError'
+    EncryptEachResponse:
+      type: object
+      required:
+      - results
+      properties:
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/EncryptOutcome'
+    DecryptEachRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/DecryptRequest'
+          nullable: true
+    DecryptOutcome:
+      type: object
+      description: Has either a response or an error.
+      required:
+      - response
+      - error
+      properties:
+        response:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/DecryptResponse'
+        error:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/ItemError'
+    DecryptEachResponse:
+      type: object
+      required:
+      - results
+      properties:
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/DecryptOutcome'
+    ReencryptEachRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/ReencryptRequest'
+          nullable: true
+    GenerateDataKeyEachRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/GenerateDataKeyRequest'
+          nullable: true
+    GenerateDataKeyOutcome:
+      type: object
+      description: Has either a response or an error.
+      required:
+      - response
+      - error
+      properties:
+        response:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/GenerateDataKeyResponse'
+        error:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/ItemError'
+    GenerateDataKeyEachResponse:
+      type: object
+      required:
+      - results
+      properties:
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/GenerateDataKeyOutcome'
+    DeriveEachRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/DeriveRequest'
+          nullable: true
+    DeriveOutcome:
+      type: object
+      description: Has either a response or an error.
+      required:
+      - response
+      - error
+      properties:
+        response:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/DeriveResponse'
+        error:
+          type: object
+          nullable: true
+          allOf:
+          - $ref: '#/components/schemas/ItemError'
+    DeriveEachResponse:
+      type: object
+      required:
+      - results
+      properties:
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/DeriveOutcome'
     ListSigningKeysRequest:
       type: object
       additionalProperties: false

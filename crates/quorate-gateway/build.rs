@@ -34,6 +34,14 @@ fn compile_api() -> Result<(), Box<dyn Error>> {
         r#"#[derive(serde::Serialize, serde::Deserialize)]
            #[serde(default, deny_unknown_fields, rename_all = "camelCase")]"#,
     );
+    // These stop keeping items at the limit of a batch.
+    for call in ["Encrypt", "Decrypt", "Reencrypt", "GenerateDataKey", "Derive"] {
+        let name = format!("{call}EachRequest");
+        builder = builder.extern_path(
+            format!(".quorate.gateway.v1.{name}"),
+            format!("crate::api::items::{name}"),
+        );
+    }
     for message in compiler.descriptor_pool().all_messages() {
         for field in message.fields() {
             let codec = match field.kind() {

@@ -357,6 +357,9 @@ def test_page_has_at_most_1024_records(call: Any, keys: dict[str, str]) -> None:
         with pytest.raises((grpc.RpcError, AssertionError), match="at most 1024 items, got 1025") as caught:
             call(f"{method}Each", items=[{}] * 1025)
         assert caught.match("OUT_OF_RANGE|too_large")
+    # The reply must fit into the 4 MiB that gRPC's clients accept.
+    with pytest.raises((grpc.RpcError, AssertionError), match="encrypts at most 2097152 bytes"):
+        call("EncryptEach", items=[{"key": keys["decrypt"], "plaintext": bytes(2049)}] * 1024)
 
 
 def test_records_are_granted_one_by_one(launch: Launcher, cluster: Cluster, keys: dict[str, str]) -> None:
@@ -394,7 +397,7 @@ def test_used_up_limit_fails_only_its_records(api: Api, cluster: Cluster, keys: 
     assert all(one.response.secret for one in results[1::2])
     errors = [one.error for one in results[::2] if not one.response.secret]
     # Each node counts for itself, and a day can end meanwhile: at most 6 items pass.
-    assert len(errors) >= 2
+    assert 2 <= len(errors) <= 6
     assert all(error.error == "throttled" and 0 < error.retry_after_seconds <= 86_400 for error in errors)
 
 

@@ -1,18 +1,20 @@
 //! Quorate's own API for any language: gRPC and HTTP/JSON on one socket.
 //!
-//! `operations.rs`, `signing.rs`, `oaep.rs`, `streams.rs`, `keys.rs` and `approvals.rs` do the work;
-//! `routes.rs` connects both protocols to them.
+//! `operations.rs`, `records.rs`, `signing.rs`, `oaep.rs`, `streams.rs`, `keys.rs` and `approvals.rs`
+//! do the work; `routes.rs` connects both protocols to them.
 
 mod approvals;
 mod caller;
 mod error;
 mod guard;
+mod items;
 mod json;
 mod keys;
 mod listing;
 mod managers;
 mod oaep;
 mod operations;
+mod records;
 mod routes;
 mod signing;
 mod streams;
@@ -36,6 +38,7 @@ use proto::{
     gateway_server::{GatewayServer, SERVICE_NAME as GATEWAY},
     keys_server::{KeysServer, SERVICE_NAME as KEYS},
     oaep_server::{OaepServer, SERVICE_NAME as OAEP},
+    records_server::{RecordsServer, SERVICE_NAME as RECORDS},
     signing_server::{SERVICE_NAME as SIGNING, SigningServer},
 };
 use std::{path::PathBuf, sync::Arc};
@@ -73,6 +76,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     door.watch_files("credentials", move || watched.reload_fails());
 
     let gateway = GatewayServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
+    let records = RecordsServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
     let signing = SigningServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
     let oaep = OaepServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
     let keys = KeysServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
@@ -80,6 +84,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     // A gRPC service is one more route, so a single guard covers both protocols.
     let guarded = routes::http()
         .route_service(&format!("/{GATEWAY}/{{method}}"), gateway)
+        .route_service(&format!("/{RECORDS}/{{method}}"), records)
         .route_service(&format!("/{SIGNING}/{{method}}"), signing)
         .route_service(&format!("/{OAEP}/{{method}}"), oaep)
         .route_service(&format!("/{KEYS}/{{method}}"), keys)
@@ -138,7 +143,7 @@ async fn follow_health(reporter: &HealthReporter, backend: &Backend) {
 async fn set_health(reporter: &HealthReporter, is_ready: bool) {
     let status = if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     // In gRPC's health protocol, the empty name stands for the whole server.
-    for service in ["", GATEWAY, SIGNING, OAEP, KEYS, APPROVALS] {
+    for service in ["", GATEWAY, RECORDS, SIGNING, OAEP, KEYS, APPROVALS] {
         reporter.set_service_status(service, status).await;
     }
 }

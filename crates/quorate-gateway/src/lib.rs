@@ -6,6 +6,9 @@
 //!
 //! The manual is `docs/gateways/`.
 
+// The SDK's futures are deeply nested.
+#![recursion_limit = "256"]
+
 mod api;
 mod aws;
 mod aws_kms;

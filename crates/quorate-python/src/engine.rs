@@ -2,22 +2,21 @@
 
 use crate::{
     call::Call,
+    each,
     failure::Failure,
     holder::Holder,
     session::Session,
     settings::Settings,
     signing::{Batch, rsa_message},
     streams,
-    values::{OaepFields, Opened, Secret, decode, encode, key_version, look_up, nodes, records},
+    values::{
+        Label, Named, OaepFields, Opened, Secret, decode, encode, key_version, look_up, nodes,
+        records,
+    },
 };
 use pyo3::{exceptions::PyValueError, prelude::*};
 use quorate_sdk::{AskApproval, Claims, ToUnwrap, ToWrap, Wrapped, types::RosterChain};
-use std::{num::NonZeroU32, time::Duration};
-
-/// A key's name or alias, and perhaps a version.
-type Named = (String, Option<NonZeroU32>);
-/// The canonical bytes of an encryption context.
-type Label = Vec<u8>;
+use std::time::Duration;
 
 /// The SDK's `Client`.
 #[pyclass(frozen, module = "quorate._native")]
@@ -144,6 +143,26 @@ impl Engine {
             let key = task.client.key(&name).await?;
             Ok(task.client.reencrypt(ciphertext.as_ref(), &context, &key, &to_context).await?)
         })
+    }
+
+    fn encrypt_each(&self, py: Python<'_>, items: Vec<(Named, Secret, Label)>) -> PyResult<Call> {
+        self.0.start(py, |task| async move { Ok(each::encrypt(&task.client, &items).await) })
+    }
+
+    fn decrypt_each(&self, py: Python<'_>, items: Vec<(Secret, Label)>) -> PyResult<Call> {
+        self.0.start(py, |task| async move { Ok(each::decrypt(&task.client, &items).await) })
+    }
+
+    fn reencrypt_each(
+        &self,
+        py: Python<'_>,
+        items: Vec<(Secret, Label, Named, Label)>,
+    ) -> PyResult<Call> {
+        self.0.start(py, |task| async move { Ok(each::reencrypt(&task.client, &items).await) })
+    }
+
+    fn derive_each(&self, py: Python<'_>, items: Vec<(Named, Secret, Label)>) -> PyResult<Call> {
+        self.0.start(py, |task| async move { Ok(each::derive(&task.client, &items).await) })
     }
 
     fn encrypt_stream(&self, py: Python<'_>, name: String, label: Label) -> PyResult<Call> {

@@ -8,7 +8,7 @@ use quorate_sdk::{
 use serde_json::{Value, json};
 
 /// The name of a class, the message, and the error's attributes as a JSON object.
-#[derive(IntoPyObject)]
+#[derive(Clone, IntoPyObject)]
 pub(crate) struct Failure(&'static str, String, String);
 
 impl Failure {

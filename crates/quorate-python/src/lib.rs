@@ -13,6 +13,7 @@
 mod bell;
 mod call;
 mod descriptors;
+mod each;
 mod engine;
 mod failure;
 mod gate;

@@ -15,6 +15,11 @@ use quorate_sdk::{
 use std::{convert::Infallible, num::NonZeroU32};
 use zeroize::Zeroizing;
 
+/// A key's name or alias, and perhaps a version.
+pub(crate) type Named = (String, Option<NonZeroU32>);
+/// The canonical bytes of an encryption context.
+pub(crate) type Label = Vec<u8>;
+
 /// A copy of a caller's bytes, or bytes for a caller. It is wiped on drop.
 #[derive(Default)]
 pub(crate) struct Secret(pub(crate) Zeroizing<Vec<u8>>);

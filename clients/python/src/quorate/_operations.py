@@ -6,9 +6,10 @@ Each has the signature and the meaning of its namesake in `Client` or `Mandated`
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+import secrets
+from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, SupportsInt, TypeVar, cast
 
 from ._engine import start
 from ._missing import or_empty
@@ -16,9 +17,10 @@ from ._session import Session, failure
 from .access import Access, Grant, Grantee
 from .asking import Report
 from .certificate import Key
+from .datakey import DATA_KEY_BYTES, DataKey
 from .decrypting import Opened
 from .ecdsa import EcdsaSignature, check_digest
-from .errors import CiphertextError, EngineError, InvalidError, OutsideMandateError
+from .errors import CiphertextError, EngineError, InvalidError, OutsideMandateError, QuorateError
 from .jws import encode_object
 from .key_state import KeyState
 from .oaep import DEFAULT_OAEP, Oaep
@@ -28,9 +30,14 @@ from .rsa import RsaMessage, as_message
 from .wire import Reader, check_key_name
 
 if TYPE_CHECKING:
-    from ._native import Engine, Holder, _Made, _Named, _Nodes, _Oaep, _Opened
+    from ._native import Engine, Holder, _Each, _Made, _Named, _Nodes, _Oaep, _Opened
 
+T = TypeVar("T")
 Context = Mapping[str, str] | None
+#: For each item, in order, its result or its error.
+Results = list[bytes | QuorateError]
+#: A key, an input, a context, and perhaps a version.
+ToDerive = tuple[str, bytes, Context] | tuple[str, bytes, Context, int | None]
 
 
 class _Operations:
@@ -130,6 +137,39 @@ class _Operations:
         label, given = encode_context(context), list(map(_check_input, inputs))
         return await self._made(self._engine.derive_batch(_named(key, version), given, label))
 
+    async def encrypt_each(self, items: Iterable[tuple[str, bytes, Context]]) -> Results:
+        def convert(key: str, plaintext: bytes, context: Context) -> tuple[_Named, bytes, bytes]:
+            return _key(key), _data(plaintext, "the plaintext"), _label(context)
+
+        return await self._for_each(self._engine.encrypt_each, convert, items)
+
+    async def decrypt_each(self, items: Iterable[tuple[bytes, Context]]) -> Results:
+        def convert(ciphertext: bytes, context: Context) -> tuple[bytes, bytes]:
+            return _data(ciphertext, "the ciphertext"), _label(context)
+
+        return await self._for_each(self._engine.decrypt_each, convert, items)
+
+    async def reencrypt_each(self, items: Iterable[tuple[bytes, Context, str, Context]]) -> Results:
+        def convert(
+            sealed: bytes, old: Context, key: str, new: Context
+        ) -> tuple[bytes, bytes, _Named, bytes]:
+            return _data(sealed, "the ciphertext"), _label(old), _key(key), _label(new)
+
+        return await self._for_each(self._engine.reencrypt_each, convert, items)
+
+    async def data_key_each(self, items: Iterable[tuple[str, Context]]) -> list[DataKey | QuorateError]:
+        drawn = [(key, secrets.token_bytes(DATA_KEY_BYTES), context) for key, context in items]
+        results = zip(drawn, await self.encrypt_each(drawn), strict=True)
+        return [DataKey(item[1], one) if isinstance(one, bytes) else one for item, one in results]
+
+    async def derive_each(self, items: Iterable[ToDerive]) -> Results:
+        def convert(
+            key: str, data: bytes, context: Context, version: int | None = None
+        ) -> tuple[_Named, bytes, bytes]:
+            return _key(key, version), _check_input(_data(data, "the input")), _label(context)
+
+        return await self._for_each(self._engine.derive_each, convert, items)
+
     async def sign_batch(
         self, key: str, messages: Iterable[bytes], context: Context = None, *, version: int | None = None
     ) -> tuple[list[bytes], Report]:
@@ -208,6 +248,21 @@ class _Operations:
         (token,), _ = await self._made(self._engine.sign_jws(_named(key, version), members, payload, label))
         return token.decode()
 
+    async def _for_each(
+        self, call: Callable[[list[T]], _Each], convert: Callable[..., T], items: Iterable[Iterable[Any]]
+    ) -> Results:
+        """Makes a call with the items that `convert` accepts. The others keep its error in their place."""
+        converted: list[T | QuorateError] = []
+        for item in items:
+            try:
+                converted.append(convert(*item))
+            except QuorateError as error:
+                converted.append(error)
+        valid = [one for one in converted if not isinstance(one, QuorateError)]
+        answered = await self._session.result(call(valid))
+        results = (one if isinstance(one, bytes) else failure(one) for one in answered)
+        return [one if isinstance(one, QuorateError) else next(results) for one in converted]
+
     async def _made(self, call: _Made) -> tuple[list[bytes], Report]:
         results, nodes = await self._session.result(call)
         return results, _report(nodes)
@@ -283,6 +338,32 @@ def _named(name: str, version: int | None) -> _Named:
 def _ciphertext(item: bytes | str | list[int]) -> bytes:
     """Lets a row that was never encrypted fail in its place, not the whole batch."""
     return b"" if isinstance(item, str | list) else item
+
+
+def _data(data: bytes, what: str) -> bytes:
+    """Lets a database's NULL, or a text, fail in its place."""
+    try:
+        memoryview(data)
+    except TypeError:
+        raise InvalidError(f"{what} must be bytes, got {type(data).__name__}") from None
+    return data
+
+
+def _key(name: str, version: int | None = None) -> _Named:
+    """Lets a name or a version of another type fail in its place."""
+    if not isinstance(name, str):
+        raise InvalidError(f"the key must be a str, got {type(name).__name__}")
+    if version is not None and (not isinstance(version, SupportsInt) or version % 1):
+        raise InvalidError(f"the version must be a whole number, got {version!r}")
+    return _named(name, version)
+
+
+def _label(context: Context) -> bytes:
+    """Lets a context with a row's number, or with a NULL, fail in its place."""
+    try:
+        return encode_context(context)
+    except AttributeError:
+        raise InvalidError("encryption context: must map names to values, each a str") from None
 
 
 def _check_input(data: bytes) -> bytes:

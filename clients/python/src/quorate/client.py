@@ -23,6 +23,7 @@ from . import _deletion, _fallback, jws, sealing, stream
 from ._engine import Engine, choose, lacks, load_error, on_either_engine, start
 from ._missing import or_empty
 from ._operations import AsyncMandated, _Operations
+from ._records import _Records
 from ._session import APPROVAL_LIFE, AskedUse, Session
 from ._settings import find_journal, replaced_parts
 from .answers import AnswerBook
@@ -91,7 +92,7 @@ MAX_KEYS = 1024
 _SYSTEM_CLOCK = time.time
 
 
-class Client:
+class Client(_Records):
     """A client of one cluster. Calls block; one client may serve several threads.
 
     With `links` or a `clock`, it runs on the pure engine.

@@ -4,4 +4,5 @@ pub(crate) mod crypt;
 pub(crate) mod datakey;
 pub(crate) mod derive;
 mod oaep;
+mod records;
 mod sealing;

@@ -325,11 +325,13 @@ arguments! {
         input: Option<PathBuf>, out: Option<PathBuf>, jsonl: bool,
     }
     DataKey = own::DataKey {
-        key: String, context: Vec<String>, count: u32, wrapped_only: bool, out: Option<PathBuf>,
+        key: String = Option::unwrap_or_default,
+        context: Vec<String>, count: u32, wrapped_only: bool, out: Option<PathBuf>,
     }
     Demo = own::Demo { file: Option<PathBuf>, keep: bool }
     Derive = own::Derive {
-        key: String, key_version: Option<u32>, context: Vec<String>, positional: Option<PathBuf>,
+        key: String = Option::unwrap_or_default,
+        key_version: Option<u32>, context: Vec<String>, positional: Option<PathBuf>,
         input: Option<PathBuf>, out: Option<PathBuf>, encoding: Option<Encoding>, jsonl: bool,
     }
     Dev = own::Dev { nodes: u16, threshold: u16 }
@@ -407,7 +409,8 @@ arguments! {
     OrderOut = own::OrderOut { order_out: Option<PathBuf>, order_days: u64 }
     Quorum = own::Quorum { quorum: Option<u16> }
     Reencrypt = own::Reencrypt {
-        key: String, context: Vec<String>, to_context: Vec<String>, positional: Option<PathBuf>,
+        key: String = Option::unwrap_or_default,
+        context: Vec<String>, to_context: Vec<String>, positional: Option<PathBuf>,
         input: Option<PathBuf>, out: Option<PathBuf>, armor: bool, jsonl: bool,
     }
     Restore = own::Restore { page: Option<PathBuf>, home: Keygen }

@@ -42,9 +42,12 @@ pub(crate) fn refuse_layers(matches: &ArgMatches) -> Result<(), Unmatched> {
     }
 }
 
-/// Declares structs: `Released = Private { fields }`.
+/// Declares structs: `Released = Private { fields }`. `field: Type = function` converts the private value.
 macro_rules! arguments {
-    ($($(#[$attribute:meta])* $name:ident = $own:ty { $($field:ident: $ty:ty),* $(,)? })*) => {$(
+    ($(
+        $(#[$attribute:meta])*
+        $name:ident = $own:ty { $($field:ident: $ty:ty $(= $convert:path)?),* $(,)? }
+    )*) => {$(
         #[derive(Debug, Clone)]
         $(#[$attribute])*
         pub struct $name {
@@ -59,7 +62,7 @@ macro_rules! arguments {
 
         impl From<$own> for $name {
             fn from(args: $own) -> Self {
-                Self { $($field: args.$field.into(),)* }
+                Self { $($field: $($convert)?(args.$field).into(),)* }
             }
         }
 

@@ -1,10 +1,14 @@
 //! JSON Lines: many items in one run, up to 1,024 of them in one request.
 //!
 //! Each input line is an object, whose optional `id` is copied to its result byte for byte. The
-//! output has a line for each input line, in the same order: the result, or an `error`.
+//! output has a line for each input line, in the same order: the result, or an `error`. Some commands
+//! also take a line's own [`Settings`].
 
 mod losses;
 mod object;
+mod settings;
+
+pub(crate) use settings::{Setting, Settings};
 
 use self::{losses::Losses, object::Members};
 use super::{destination::Destination, input::Input, output::count, text_stream::Utf8};
@@ -56,6 +60,16 @@ pub(crate) struct Field {
     alias: Option<Alias>,
 }
 
+/// The fields that a line must have, and the settings that it may have.
+#[derive(Clone, Copy)]
+struct Shape<'a, const N: usize> {
+    fields: [Field; N],
+    allowed: &'a [Setting],
+}
+
+/// The fields of a valid line, with its settings.
+type Parsed<const N: usize> = Result<([Item; N], Settings), Failure>;
+
 #[derive(Clone, Copy)]
 struct Alias {
     name: &'static str,
@@ -99,11 +113,21 @@ impl Field {
 /// the output's file as it is, if that has a line whose content the output lacks.
 pub(crate) async fn run<const N: usize, T: Into<Converted>>(
     input: Input,
-    mut output: Destination,
+    output: Destination,
     fields: [impl Into<Field>; N],
-    work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<Result<T, Failure>>, Failure>,
+    mut work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<Result<T, Failure>>, Failure>,
 ) -> Result<(), Failure> {
-    let (origin, fields) = (input.origin(), fields.map(Into::into));
+    run_with(input, output, (fields, &[]), async |items, _| work(items).await).await
+}
+
+/// Does the same as [`run`] for lines that may have the `allowed` settings. `work` gets those of each line.
+pub(crate) async fn run_with<const N: usize, T: Into<Converted>>(
+    input: Input,
+    mut output: Destination,
+    (fields, allowed): ([impl Into<Field>; N], &[Setting]),
+    work: impl AsyncFnMut(Vec<[Item; N]>, Vec<Settings>) -> Result<Vec<Result<T, Failure>>, Failure>,
+) -> Result<(), Failure> {
+    let (origin, fields) = (input.origin(), Shape { fields: fields.map(Into::into), allowed });
     let (failed, total) = each(input, &mut output, fields, work).await?;
     failed.losses.protect(&origin, fields, total)?;
     // Keep any other output file even if some lines failed, as on stdout.
@@ -114,10 +138,9 @@ pub(crate) async fn run<const N: usize, T: Into<Converted>>(
 async fn each<const N: usize, T: Into<Converted>>(
     input: impl Read,
     output: &mut impl Write,
-    fields: [impl Into<Field>; N],
-    mut work: impl AsyncFnMut(Vec<[Item; N]>) -> Result<Vec<Result<T, Failure>>, Failure>,
+    fields: Shape<'_, N>,
+    mut work: impl AsyncFnMut(Vec<[Item; N]>, Vec<Settings>) -> Result<Vec<Result<T, Failure>>, Failure>,
 ) -> Result<(Failed, u64), Failure> {
-    let fields = fields.map(Into::into);
     let mut lines = Lines::new(input);
     let mut failed = Failed::default();
     loop {
@@ -146,7 +169,8 @@ async fn each<const N: usize, T: Into<Converted>>(
         let mut results = if items.is_empty() {
             Vec::new()
         } else {
-            work(items).await.map_err(|failure| Failure {
+            let (items, settings) = items.into_iter().unzip();
+            work(items, settings).await.map_err(|failure| Failure {
                 message: format!("lines from {first_line} on were not done: {}", failure.message),
                 ..failure
             })?
@@ -185,7 +209,9 @@ pub(crate) fn write_line(
 fn encode(id: Option<&str>, mut fields: Map<String, Value>) -> Result<Item, Failure> {
     fields.extend(id.map(|_| ("id".to_owned(), Value::Null)));
     // A buffer that fits the line, so that no reallocation leaves a copy behind.
-    let sizes = fields.iter().map(|(k, v)| 32 + k.len() + v.as_str().map_or(64, str::len));
+    let sizes = fields
+        .iter()
+        .map(|(k, v)| 32 + k.len() + v.as_str().map_or_else(|| v.to_string().len(), str::len));
     let mut line = Item::new(Vec::with_capacity(id.map_or(0, str::len) + sizes.sum::<usize>()));
     line.push(b'{');
     for (at, (name, mut value)) in fields.into_iter().enumerate() {
@@ -300,12 +326,12 @@ struct Line {
 }
 
 /// Returns a line without its number, and its fields.
-fn parse<const N: usize>(text: &[u8], fields: [Field; N]) -> (Line, Result<[Item; N], Failure>) {
+fn parse<const N: usize>(text: &[u8], fields: Shape<'_, N>) -> (Line, Parsed<N>) {
     let mut line = Line::default();
     let items = decode(text, fields, &mut line);
     let mut hasher = DefaultHasher::new();
     match &items {
-        Ok(items) => items.iter().for_each(|item| item.hash(&mut hasher)),
+        Ok((items, _)) => items.iter().for_each(|item| item.hash(&mut hasher)),
         Err(_) => {
             text.iter().filter(|b| !b.is_ascii_whitespace()).for_each(|b| hasher.write_u8(*b))
         }
@@ -313,26 +339,23 @@ fn parse<const N: usize>(text: &[u8], fields: [Field; N]) -> (Line, Result<[Item
     (Line { fingerprint: hasher.finish(), ..line }, items)
 }
 
-fn decode<const N: usize>(
-    text: &[u8],
-    fields: [Field; N],
-    line: &mut Line,
-) -> Result<[Item; N], Failure> {
+fn decode<const N: usize>(text: &[u8], fields: Shape<'_, N>, line: &mut Line) -> Parsed<N> {
     let mut object =
         object::members(text).map_err(Failure::usage)?.ok_or_else(|| expected(fields))?;
     // Taken first, so that an error line carries the id too.
     line.id = object.remove("id").map(str::to_owned);
     line.is_error = object.keys().any(|name| name == "error");
     let (mut items, mut ignored) = (std::array::from_fn(|_| Item::default()), None);
-    for (item, field) in items.iter_mut().zip(fields) {
+    for (item, field) in items.iter_mut().zip(fields.fields) {
         let text = field.take(&mut object, &mut ignored).ok_or_else(|| expected(fields))?;
         *item = from_base64(text).map_err(|e| {
             Failure::usage(format!("{} is not base64 (RFC 4648 §4, with padding): {e}", field.name))
         })?;
     }
     line.ignored = ignored.map(|value| Zeroizing::new(value.to_owned()));
-    // Ignoring an unknown field, such as a per-line "context", would silently change the result.
-    let Some(other) = object.keys().next() else { return Ok(items) };
+    let settings = Settings::take(&mut object, fields.allowed)?;
+    // Ignoring an unknown field, such as a mistyped "context", would silently change the result.
+    let Some(other) = object.keys().next() else { return Ok((items, settings)) };
     let other: String = other.chars().take(64).collect();
     Err(Failure::usage(format!("{other} means nothing here; {}", expected(fields).message)))
 }
@@ -343,9 +366,15 @@ fn from_base64(mut text: Zeroizing<String>) -> Result<Item, base64::DecodeError>
     STANDARD.decode(text.as_bytes()).map(Zeroizing::new)
 }
 
-fn expected<const N: usize>(fields: [Field; N]) -> Failure {
+fn expected<const N: usize>(Shape { fields, allowed }: Shape<'_, N>) -> Failure {
     let names: Vec<_> = fields.iter().map(|f| format!("\"{}\": base64", f.name)).collect();
-    Failure::usage(format!("a line is an object {{{}}}, and \"id\" if you like", names.join(", ")))
+    let mut text = format!("a line is an object {{{}}}, and \"id\" if you like", names.join(", "));
+    if !allowed.is_empty() {
+        let names: Vec<_> =
+            allowed.iter().map(|setting| format!("\"{}\"", setting.name())).collect();
+        text += &format!("; it may also have {}", names.join(", "));
+    }
+    Failure::usage(text)
 }
 
 #[cfg(test)]

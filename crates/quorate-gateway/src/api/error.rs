@@ -1,5 +1,6 @@
 //! The failure of a call, and its form in both protocols.
 
+use super::proto::ItemError;
 use crate::base::{Failure, FailureKind, Outcome, json_response, note_refusal};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
@@ -165,6 +166,20 @@ impl From<CallError> for Status {
             status.metadata_mut().insert(name, value);
         }
         status
+    }
+}
+
+impl From<CallError> for ItemError {
+    fn from(CallError { failure, .. }: CallError) -> Self {
+        note_refusal(&failure);
+        let code = failure.diagnostic().code;
+        Self {
+            error: failure.kind.as_str().to_owned(),
+            code: code.name.to_owned(),
+            retryable: code.is_retryable,
+            retry_after_seconds: failure.retry_seconds().unwrap_or(0),
+            message: failure.message,
+        }
     }
 }
 

@@ -88,6 +88,15 @@ where
     deserializer.deserialize_any(Object(PhantomData))
 }
 
+/// A message in a list, where `null` has no meaning.
+pub(super) struct ObjectOnly<T>(pub(super) T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for ObjectOnly<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        object(deserializer)?.map(Self).ok_or_else(|| de::Error::custom("expected an object"))
+    }
+}
+
 struct Object<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>> de::Visitor<'de> for Object<T> {

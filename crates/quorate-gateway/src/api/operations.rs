@@ -57,10 +57,7 @@ impl Caller {
         check_batch(&request.plaintexts)?;
         // The limit is for the sum, since the whole batch is held in memory.
         let bytes = request.plaintexts.iter().map(Bytes::len).sum::<usize>();
-        if bytes > MAX_PLAINTEXT {
-            let message = format!("a call encrypts at most {MAX_PLAINTEXT} bytes: use a stream");
-            return Err(Failure::new(FailureKind::TooLarge, message).into());
-        }
+        check_plaintext(bytes)?;
         let context = caller_context(request.context)?;
         let key = self.backend().encryption_key(&request.key).await?;
         refuse_bulky_batch(&key, request.plaintexts.len(), MAX_PLAINTEXT - bytes)?;
@@ -237,8 +234,20 @@ pub(super) fn rfc3339(time: Millis) -> String {
 }
 
 pub(super) fn check_batch(items: &[Bytes]) -> Result<()> {
-    if items.len() > MAX_BATCH {
-        let message = format!("a batch has at most {MAX_BATCH} items, got {}", items.len());
+    check_count(items.len())
+}
+
+pub(super) fn check_count(items: usize) -> Result<()> {
+    if items > MAX_BATCH {
+        let message = format!("a batch has at most {MAX_BATCH} items, got {items}");
+        return Err(Failure::new(FailureKind::TooLarge, message).into());
+    }
+    Ok(())
+}
+
+pub(super) fn check_plaintext(bytes: usize) -> Result<()> {
+    if bytes > MAX_PLAINTEXT {
+        let message = format!("a call encrypts at most {MAX_PLAINTEXT} bytes: use a stream");
         return Err(Failure::new(FailureKind::TooLarge, message).into());
     }
     Ok(())
@@ -250,6 +259,6 @@ pub(super) fn single<T>(mut results: Vec<T>) -> T {
 
 const ONE_EACH: &str = "the SDK returns a result for each item";
 /// Items of a batch: as many as one request to the nodes carries.
-const MAX_BATCH: usize = 1024;
+pub(super) const MAX_BATCH: usize = 1024;
 /// Bytes that one call encrypts. The ciphertexts must fit into a request again, in base64 too.
 const MAX_PLAINTEXT: usize = 2 * 1024 * 1024;

@@ -4,10 +4,11 @@ use super::{
     MAX_MESSAGE,
     caller::Caller,
     error::CallError,
+    items::*,
     json,
     proto::{
         approvals_server::Approvals, gateway_server::Gateway, keys_server::Keys, oaep_server::Oaep,
-        signing_server::Signing, *,
+        records_server::Records, signing_server::Signing, *,
     },
     streams::{Direction, Job, stalled},
 };
@@ -98,6 +99,16 @@ calls! {
 }
 
 calls! {
+    Records, record_routes;
+    "/v1/encrypt-each" => encrypt_each(EncryptEachRequest) -> EncryptEachResponse,
+    "/v1/decrypt-each" => decrypt_each(DecryptEachRequest) -> DecryptEachResponse,
+    "/v1/reencrypt-each" => reencrypt_each(ReencryptEachRequest) -> EncryptEachResponse,
+    "/v1/generate-data-key-each" =>
+        generate_data_key_each(GenerateDataKeyEachRequest) -> GenerateDataKeyEachResponse,
+    "/v1/derive-each" => derive_each(DeriveEachRequest) -> DeriveEachResponse,
+}
+
+calls! {
     Signing, signing_routes;
     "/v1/list-signing-keys" => list_signing_keys(ListSigningKeysRequest) -> ListSigningKeysResponse,
     "/v1/get-signing-key" => get_signing_key(GetSigningKeyRequest) -> GetSigningKeyResponse,
@@ -141,6 +152,7 @@ calls! {
 pub(super) fn http() -> Router {
     let stream = |direction| post(move |caller, request| http_stream(direction, caller, request));
     gateway_routes()
+        .merge(record_routes())
         .merge(signing_routes())
         .merge(oaep_routes())
         .merge(key_routes())

@@ -80,9 +80,12 @@ impl Failure {
 
     /// Returns the header `Retry-After`, if the pause is known.
     pub(crate) fn retry_header(&self) -> Option<RetryHeader> {
+        Some([(RETRY_AFTER, self.retry_seconds()?.to_string())])
+    }
+
+    pub(crate) fn retry_seconds(&self) -> Option<u32> {
         // Round up, so that the caller does not return too early.
-        let seconds = self.retry_after?.as_millis().div_ceil(1000).max(1);
-        Some([(RETRY_AFTER, seconds.to_string())])
+        Some(self.retry_after?.as_millis().div_ceil(1000).max(1).try_into().unwrap_or(u32::MAX))
     }
 }
 

@@ -5,10 +5,10 @@ use super::{
     reply::{self, Reply},
 };
 use crate::base::{Failure, FailureKind, note_doubt, note_refusal};
-use futures_util::{FutureExt, TryStreamExt, stream::FuturesUnordered};
 use http::StatusCode;
+use quorate_sdk::Client;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::OnceLock};
 
 /// The results of the items of a batch, in the order of the request.
 pub(super) type Results<T> = Vec<Result<T, Failure>>;
@@ -96,15 +96,15 @@ impl<'a> Batch<'a> {
 }
 
 /// Calls `work` once for all inputs with the same parameters, so that they share a request to the
-/// quorum. `work` must return one result for each input. Items that have failed stay failed.
-/// `for_distance` returns how many further groups should run at once because the nodes are far.
+/// quorum. The requests of `client` travel together; without one, the groups run one after another.
+/// `work` must return one result for each input. Items that have failed stay failed.
 ///
 /// # Errors
 /// A failure that the items did not cause, such as an outage or a refusal, fails the whole batch.
 /// A used-up limit fails only the groups that it refuses, and those that have not begun.
 pub(super) async fn in_groups<P: Ord, I, O, F>(
+    client: Option<&Client>,
     items: Results<(P, I)>,
-    for_distance: impl Fn() -> usize,
     work: impl Fn(P, Vec<I>) -> F,
 ) -> Result<Results<O>, Failure>
 where
@@ -123,26 +123,32 @@ where
             }
         }
     }
-    let mut running = FuturesUnordered::new();
-    loop {
-        // The first answers of a new gateway show the distance, so the window is read each time.
-        while running.len() < NEAR_GROUPS.saturating_add(for_distance()).min(MAX_GROUPS)
-            && let Some((parameters, members)) = groups.pop_first()
-        {
-            let (positions, inputs) = members.into_iter().unzip();
-            running.push(with_positions(positions, work(parameters, inputs)));
+    // After a used-up limit or a failure of the batch, nodes would have to log a refusal for each group.
+    let (stop, work) = (&OnceLock::<Failure>::new(), &work);
+    let call = |(parameters, members): (P, Vec<(usize, I)>)| {
+        let (positions, inputs): (Vec<_>, _) = members.into_iter().unzip();
+        (positions.len(), async move {
+            let outputs = match stop.get() {
+                Some(failure) => Err(failure.clone()),
+                None => work(parameters, inputs).await,
+            };
+            let ended = with_positions(positions, outputs);
+            let results = ended.iter().flatten().map(|(_, result)| result);
+            if let Some(failure) = ended.as_ref().err().or(first_throttled(results)) {
+                stop.get_or_init(|| failure.clone());
+            }
+            ended
+        })
+    };
+    let calls = groups.into_iter().map(call);
+    if let Some(client) = client {
+        for ended in client.in_bundles(calls).await {
+            results.extend(ended?);
         }
-        let Some(mut ended) = running.try_next().await? else { break };
-        // A refusal that has arrived must be seen before further groups begin.
-        while let Some(Some(more)) = running.try_next().now_or_never().transpose()? {
-            ended.extend(more);
+    } else {
+        for (_, call) in calls {
+            results.extend(call.await?);
         }
-        if let Some(failure) = first_throttled(ended.iter().map(|(_, result)| result)) {
-            // Nodes would have to log a refusal for each of the remaining groups.
-            let rest = std::mem::take(&mut groups).into_values().flatten();
-            results.extend(rest.map(|(position, _)| (position, Err(failure.clone()))));
-        }
-        results.extend(ended);
     }
     Ok(results.into_values().collect())
 }
@@ -155,11 +161,11 @@ fn first_throttled<'a, T: 'a>(
 }
 
 /// Pairs the results of one group with their positions in the batch.
-async fn with_positions<O>(
+fn with_positions<O>(
     positions: Vec<usize>,
-    work: impl Future<Output = Result<Results<O>, Failure>>,
+    outputs: Result<Results<O>, Failure>,
 ) -> Result<Vec<(usize, Result<O, Failure>)>, Failure> {
-    match work.await {
+    match outputs {
         Ok(results) => Ok(positions.into_iter().zip(results).collect()),
         // The group's own input is at fault, or it was late for a limit. Others may still succeed.
         Err(failure)
@@ -172,11 +178,6 @@ async fn with_positions<O>(
     }
 }
 
-/// The most requests that one batch has at near nodes at a time, so that others get their turn.
-const NEAR_GROUPS: usize = 8;
-/// The same at any distance: half of what the client runs at once.
-const MAX_GROUPS: usize = 256;
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,17 +185,13 @@ mod tests {
     /// Echoes 100 numbers in 20 groups, of which one fails.
     async fn echo(kind: FailureKind) -> Result<Results<u32>, Failure> {
         let items = (0..100).map(|number| Ok((number % 20, number))).collect();
-        in_groups(
-            items,
-            || 0,
-            |group, numbers: Vec<u32>| async move {
-                assert_eq!(numbers.len(), 5);
-                if group == 7 {
-                    return Err(Failure::new(kind, "no"));
-                }
-                Ok(numbers.into_iter().map(Ok).collect())
-            },
-        )
+        in_groups(None, items, |group, numbers: Vec<u32>| async move {
+            assert_eq!(numbers.len(), 5);
+            if group == 7 {
+                return Err(Failure::new(kind, "no"));
+            }
+            Ok(numbers.into_iter().map(Ok).collect())
+        })
         .await
     }
 
@@ -210,21 +207,6 @@ mod tests {
         let results = echo(FailureKind::Throttled).await.unwrap();
         let expected = (0..100).map(|number| (number % 20 < 7).then_some(number));
         assert!(results.into_iter().map(Result::ok).eq(expected));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn distant_nodes_get_a_batch_in_one_round() {
-        let trip = std::time::Duration::from_millis(100);
-        for (for_distance, rounds) in [(0, 32), (360, 1)] {
-            let begun = tokio::time::Instant::now();
-            let items = (0..256).map(|context| Ok((context, ()))).collect();
-            let request = |_: u32, _| async move {
-                tokio::time::sleep(trip).await;
-                Ok(vec![Ok(())])
-            };
-            assert_eq!(in_groups(items, || for_distance, request).await.unwrap().len(), 256);
-            assert_eq!(begun.elapsed(), trip * rounds);
-        }
     }
 
     #[tokio::test]

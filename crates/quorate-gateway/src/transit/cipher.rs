@@ -136,11 +136,9 @@ async fn encrypt_items(
     }
     let versions = items.iter().flatten().map(|(target, _)| target.version);
     let oldest = versions.filter(|version| *version > 0).min().unwrap_or(0);
-    let results = in_groups(
-        items,
-        || request.client.requests_for_distance(),
-        |target, group| encrypt_group(request, entry, target, group),
-    );
+    let results = in_groups(Some(&request.client), items, |target, group| {
+        encrypt_group(request, entry, target, group)
+    });
     let reply = batch.reply(results.await?, &json!({}))?;
     let reply = oaep::warn_of_context(entry, &batch.items, reply);
     Ok(warn_of_curve_alone(request, entry, oldest, reply).await)
@@ -217,8 +215,8 @@ async fn decrypt_items(
     let is_old = |at: &usize| matches!(items[*at], Ok(((Opener::OldServer(_), _), _)));
     let mut old_places: Vec<_> = (0..items.len()).filter(is_old).collect();
     let mut results = in_groups(
+        Some(&request.client),
         items,
-        || request.client.requests_for_distance(),
         |(opener, context): (Opener, Pairs), ciphertexts: Vec<Bytes>| async move {
             require_context(entry, &context)?;
             match opener {

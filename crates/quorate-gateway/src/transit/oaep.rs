@@ -59,8 +59,8 @@ pub(super) async fn decrypt(
     // A request to the nodes holds one such ciphertext, so each item is a group of its own.
     let alone = items.into_iter().enumerate().map(|(position, item)| Ok((position, item?)));
     in_groups(
+        Some(&request.client),
         alone.collect(),
-        || request.client.requests_for_distance(),
         |_, group: Vec<(KeyVersion, Bytes)>| async move {
             let mut plaintexts = Results::new();
             for (version, ciphertext) in group {

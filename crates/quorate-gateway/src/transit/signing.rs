@@ -41,11 +41,9 @@ pub(super) async fn sign(
         }
         Ok((request.requested_version(item)?, prepared))
     });
-    let results = in_groups(
-        items,
-        || request.client.requests_for_distance(),
-        |version, group| sign_group(request, &key, version, group, options),
-    );
+    let results = in_groups(Some(&request.client), items, |version, group| {
+        sign_group(request, &key, version, group, options)
+    });
     batch.reply(results.await?, &json!({ "key_version": 0 }))
 }
 
@@ -82,10 +80,8 @@ pub(super) async fn hmac(
     let entry = &request.key(Usage::Hmac).await?;
     let items = batch.read(|item| Ok((request.requested_version(item)?, input(item)?)));
     // Items can ask for different versions. Those of one version are computed together.
-    let results = in_groups(
-        items,
-        || request.client.requests_for_distance(),
-        |version, inputs: Vec<Bytes>| async move {
+    let results =
+        in_groups(Some(&request.client), items, |version, inputs: Vec<Bytes>| async move {
             let mut key = request.writing_version(entry, version).await?;
             if key.public().purpose != Purpose::Derive {
                 key = request.catalog.create_companion(&key).await?;
@@ -94,8 +90,7 @@ pub(super) async fn hmac(
             let texts =
                 macs.iter().map(|mac| versioned::format(&BASE64_STANDARD, key.version(), mac));
             Ok(texts.map(|text| Ok(json!({ "hmac": text }))).collect())
-        },
-    );
+        });
     batch.reply(results.await?, &json!({}))
 }
 
@@ -126,10 +121,8 @@ async fn verify_signatures(
     let scheme = Scheme::from_key(newest)?;
     let options = Options::read(request, algorithm, scheme)?;
     let items = batch.read(|item| read_tagged(item, "signature", options.base64));
-    let results = in_groups(
-        items,
-        || request.client.requests_for_distance(),
-        |version, group: Vec<Tagged>| async move {
+    let results =
+        in_groups(Some(&request.client), items, |version, group: Vec<Tagged>| async move {
             let key = request.key_version(newest, version).await?;
             if !request.backend.allows_retired() {
                 policy.check_live(key.version())?;
@@ -151,8 +144,7 @@ async fn verify_signatures(
                 }
             });
             Ok(rows.collect())
-        },
-    );
+        });
     batch.reply(results.await?, &json!({ "valid": false }))
 }
 
@@ -163,10 +155,8 @@ async fn verify_macs(
 ) -> Result<Reply, Failure> {
     let entry = &request.key(Usage::Hmac).await?;
     let items = batch.read(|item| read_tagged(item, "hmac", &BASE64_STANDARD));
-    let results = in_groups(
-        items,
-        || request.client.requests_for_distance(),
-        |version, group: Vec<Tagged>| async move {
+    let results =
+        in_groups(Some(&request.client), items, |version, group: Vec<Tagged>| async move {
             let mut key = request.key_version(&entry.key, version).await?;
             entry.policy.check_live(key.version())?;
             if key.public().purpose != Purpose::Derive {
@@ -182,8 +172,7 @@ async fn verify_macs(
             let macs = compute_macs(request, &key, algorithm, &inputs).await?;
             let verdicts = macs.iter().zip(&tags).map(|(mac, tag)| secrets_equal(mac, tag));
             Ok(verdicts.map(|valid| Ok(json!({ "valid": valid }))).collect())
-        },
-    );
+        });
     batch.reply(results.await?, &json!({}))
 }
 

@@ -2,7 +2,8 @@
 
 use super::{
     oaep::{self, Decryptor, OaepOptions},
-    sealing::{Downgrades, check_before_sealing, check_key},
+    records::Records,
+    sealing::{Downgrades, Sealing, check_before_sealing, check_for_lines, check_key},
 };
 use crate::{
     commands::legal::Legal,
@@ -12,7 +13,7 @@ use crate::{
         armored::{Sealed, Surplus, unarmored_from},
         destination::Content,
         input::{Input, refuse_redirection},
-        jsonl::{self, Converted, Item, SEALED, bytes_field},
+        jsonl::{self, Converted, Item, SEALED, Setting, Settings, bytes_field},
     },
     render,
 };
@@ -43,7 +44,8 @@ pub(crate) struct Crypt {
     #[arg(long = "out", value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Batch mode: convert lines of {"plaintext": base64} to {"ciphertext": base64} or back, with
-    /// an optional "id". `decrypt` also accepts the output of `datakey`
+    /// an optional "id". A line may have its own "context": {NAME: VALUE}, and to encrypt its own "key".
+    /// `decrypt` also accepts the output of `datakey`
     #[arg(long)]
     pub(crate) jsonl: bool,
 }
@@ -83,6 +85,10 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
     if !args.jsonl {
         Sealed::must_fit(args.out.as_deref(), *armor)?;
     }
+    let is_plain_batch = args.jsonl && !symmetric && !options.is_stated();
+    if args.key.is_none() && is_plain_batch {
+        return encrypt_lines(&legal.attach(cx.client()?)?, None, args, false).await;
+    }
     let name = args
         .key
         .as_deref()
@@ -104,33 +110,48 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
         if !args.context.is_empty() {
             return Err(Failure::usage("RSA-OAEP binds no context: omit it, or use --label"));
         }
-        let (key, input) = (
-            check_key(&client, facts, None).await?,
-            Input::open(args.path(), args.out.as_deref())?,
-        );
+        let (key, input) =
+            (check_key(&client, facts).await?, Input::open(args.path(), args.out.as_deref())?);
         return match args.jsonl {
             true => oaep::encrypt_lines(&key, options, input).await,
             false => oaep::encrypt(&key, options, input, *armor),
         };
     }
+    if args.jsonl {
+        let key = check_for_lines(&client, facts).await?;
+        return encrypt_lines(&client, Some(key), args, *symmetric).await;
+    }
     let key = check_before_sealing(&client, facts, &context).await?;
     let input = Input::open(args.path(), args.out.as_deref())?;
-    // With `--jsonl`, each line is a plaintext of its own.
-    if args.jsonl {
-        let output = input.output(Content::Public)?;
-        let seal = async |items: Vec<[Item; 1]>| {
-            let plain: Vec<&[u8]> = items.iter().map(|[p]| &p[..]).collect();
-            let (ciphertexts, report) = client.encrypt_batch(&key, &plain, &context).await?;
-            warn(&client, &report);
-            Ok(ciphertexts.iter().map(|c| Ok(bytes_field("ciphertext", c))).collect())
-        };
-        return jsonl::run(input, output, ["plaintext"], seal).await;
-    }
     // Otherwise the whole input becomes one ciphertext, as a stream.
     let output = Sealed::new(input.output(Content::Public)?, *armor)?;
     let streamed = client.encrypt_stream(&key, input, output, &context).await?;
     warn(&client, &streamed.report);
     Ok(streamed.writer.keep()?)
+}
+
+/// Encrypts each line as a plaintext of its own. `is_key_fixed` keeps lines from naming another key.
+async fn encrypt_lines(
+    client: &Client,
+    key: Option<Sealing>,
+    args: &Crypt,
+    is_key_fixed: bool,
+) -> Result<(), Failure> {
+    let (context, mut records) = (context(&args.context)?, Records::new(client, key));
+    let input = Input::open(args.path(), args.out.as_deref())?;
+    let output = input.output(Content::Public)?;
+    let seal = async |items: Vec<[Item; 1]>, lines: Vec<Settings>| {
+        let Some(key) = records.common_key(&lines, &context) else {
+            return Ok(records.encrypt((&items, &lines), &context).await);
+        };
+        let plain: Vec<&[u8]> = items.iter().map(|[p]| &p[..]).collect();
+        let (ciphertexts, report) = client.encrypt_batch(&key, &plain, &context).await?;
+        warn(client, &report);
+        Ok(ciphertexts.iter().map(|c| Ok(bytes_field("ciphertext", c).into())).collect())
+    };
+    let allowed: &[_] =
+        if is_key_fixed { &[Setting::Context] } else { &[Setting::Context, Setting::Key] };
+    jsonl::run_with(input, output, (["plaintext"], allowed), seal).await
 }
 
 #[derive(Debug, Default, Args)]
@@ -177,7 +198,11 @@ pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure>
     }
     args.warn_of_ignored_key();
     if crypt.jsonl {
-        let open = async |items: Vec<[Item; 1]>| {
+        let records = Records::new(&client, None);
+        let open = async |items: Vec<[Item; 1]>, lines: Vec<Settings>| {
+            if !Settings::are_absent(&lines) {
+                return Ok(records.decrypt((&items, &lines), &context).await);
+            }
             let opened = decrypt_batch(&client, &items, &context).await?;
             let to_line = |result: Result<Plaintext, Error>| {
                 let plaintext = result?;
@@ -186,7 +211,7 @@ pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure>
             };
             Ok(opened.into_iter().map(to_line).collect())
         };
-        return jsonl::run(input, output, [SEALED], open).await;
+        return jsonl::run_with(input, output, ([SEALED], &[Setting::Context]), open).await;
     }
     let may_be_rsa = oaep::has_usual_size(&start);
     let origin = input.origin();
@@ -234,8 +259,8 @@ impl Decrypt {
 #[derive(Debug, Default, Args)]
 pub(crate) struct Reencrypt {
     /// The key to encrypt to, in its newest version
-    #[arg(long)]
-    pub(crate) key: String,
+    #[arg(long, required_unless_present = "jsonl")]
+    pub(crate) key: Option<String>,
     /// Encryption context of the input as NAME=VALUE (repeat)
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) context: Vec<String>,
@@ -254,8 +279,8 @@ pub(crate) struct Reencrypt {
     /// Write text instead of bytes; the input may have either form
     #[arg(long, visible_alias = "armour", conflicts_with = "jsonl")]
     pub(crate) armor: bool,
-    /// Batch mode: read and write lines of {"ciphertext": base64}, with an optional "id". Also
-    /// accepts the output of `datakey`
+    /// Batch mode: read and write lines of {"ciphertext": base64}, with an optional "id". A line may
+    /// have its own "key", "context" and "to_context". Also accepts the output of `datakey`
     #[arg(long)]
     pub(crate) jsonl: bool,
     #[command(flatten)]
@@ -282,24 +307,16 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
         Sealed::must_fit(args.out.as_deref(), args.armor)?;
     }
     let client = args.legal.attach(cx.client()?)?;
-    let key = check_before_sealing(&client, client.key_facts(&args.key).await?, &to).await?;
+    let Some(name) = args.key.as_deref().filter(|_| !args.jsonl) else {
+        return reencrypt_lines(&client, args, &from, &to).await;
+    };
+    let key = check_before_sealing(&client, client.key_facts(name).await?, &to).await?;
     let input = Input::open(args.path(), args.out.as_deref())?;
     let (origin, output) = (input.origin(), input.output(Content::Public)?);
-    let mut downgrades = Downgrades::new(&client, &key);
-    // With `--jsonl`, each line is a ciphertext of its own.
-    if args.jsonl {
-        let work = async |items: Vec<[Item; 1]>| {
-            for [ciphertext] in &items {
-                downgrades.check(ciphertext).await;
-            }
-            reencrypt_batch(&client, &key, &items, &from, &to).await
-        };
-        return jsonl::run(input, output, [SEALED], work).await;
-    }
     // Otherwise the input is one ciphertext, binary or armoured.
     let (mut input, mut head) = (unarmored_from(input, origin)?, Vec::new());
     let read = (&mut input).take(MAX_HEAD as u64).read_to_end(&mut head);
-    downgrades.check(&head).await;
+    Downgrades::new(&client).check(&head, &key).await;
     read.map_err(|error| Surplus::explain(Error::Io { what: "reading the ciphertext", error }))?;
     let input = io::Cursor::new(head).chain(input);
     let output = Sealed::new(output, args.armor)?;
@@ -307,6 +324,35 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
     let streamed = streamed.map_err(Surplus::explain)?;
     warn(&client, &streamed.report);
     Ok(streamed.writer.keep()?)
+}
+
+/// Re-encrypts each line as a ciphertext of its own.
+async fn reencrypt_lines(
+    client: &Client,
+    args: &Reencrypt,
+    from: &EncryptionContext,
+    to: &EncryptionContext,
+) -> Result<(), Failure> {
+    let key = match &args.key {
+        Some(name) => Some(check_for_lines(client, client.key_facts(name).await?).await?),
+        None => None,
+    };
+    let (mut records, mut downgrades) = (Records::new(client, key), Downgrades::new(client));
+    let input = Input::open(args.path(), args.out.as_deref())?;
+    let output = input.output(Content::Public)?;
+    let work = async |items: Vec<[Item; 1]>, lines: Vec<Settings>| {
+        for ([ciphertext], key) in items.iter().zip(records.targets(&lines).await) {
+            if let Some(key) = key {
+                downgrades.check(ciphertext, &key).await;
+            }
+        }
+        match records.common_key(&lines, to) {
+            Some(key) => reencrypt_batch(client, &key, &items, from, to).await,
+            None => Ok(records.reencrypt((&items, &lines), (from, to)).await),
+        }
+    };
+    let allowed = [Setting::Context, Setting::ToContext, Setting::Key];
+    jsonl::run_with(input, output, ([SEALED], &allowed), work).await
 }
 
 /// Re-encrypts a batch. An item that does not decrypt keeps its position, as an error.
@@ -348,16 +394,15 @@ async fn decrypt_batch(
 
 /// Warns about nodes that lied, and about a grant that expires soon.
 pub(super) fn warn(client: &Client, report: &Report) {
-    if let Some(at) = client.grant_ends(report) {
-        let at = render::time(at);
-        eprintln!(
-            "warning: this client may use the key until {at} only: quorate key grant renews that"
-        );
-    }
-    report
-        .liars
-        .iter()
-        .for_each(|liar| eprintln!("warning: {liar} answered wrongly and was left out"));
+    warnings(client, report).for_each(|warning| eprintln!("warning: {warning}"));
+}
+
+pub(super) fn warnings(client: &Client, report: &Report) -> impl Iterator<Item = String> {
+    let end = client.grant_ends(report).map(render::time).map(|at| {
+        format!("this client may use the key until {at} only: quorate key grant renews that")
+    });
+    let liars = report.liars.iter().map(|liar| format!("{liar} answered wrongly and was left out"));
+    end.into_iter().chain(liars)
 }
 
 /// Parses `NAME=VALUE` pairs into an encryption context.

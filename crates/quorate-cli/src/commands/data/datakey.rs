@@ -2,7 +2,8 @@
 
 use super::{
     crypt::{context, warn},
-    sealing::check_before_sealing,
+    records::Records,
+    sealing::{check_before_sealing, check_for_lines},
 };
 use crate::{
     commands::legal::Legal,
@@ -10,10 +11,13 @@ use crate::{
     error::Failure,
     io::{
         destination::{Content, Destination},
-        jsonl::{bytes_field, write_line},
+        input::{Input, refuse_redirection},
+        jsonl::{self, Field, Setting, Settings, bytes_field, write_line},
     },
 };
 use clap::Args;
+use quorate_client::{Client, EncryptionContext};
+use serde_json::{Map, Value};
 use std::path::PathBuf;
 
 /// Data keys per batch: the limit of one request.
@@ -22,8 +26,8 @@ const BATCH_SIZE: u32 = 1024;
 #[derive(Debug, Default, Args)]
 pub(crate) struct DataKey {
     /// The decrypt or wrap key that protects the data keys
-    #[arg(long)]
-    pub(crate) key: String,
+    #[arg(long, required_unless_present = "jsonl")]
+    pub(crate) key: Option<String>,
     /// Encryption context as NAME=VALUE (repeat); the same is needed to decrypt
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) context: Vec<String>,
@@ -38,6 +42,13 @@ pub(crate) struct DataKey {
     /// and `reencrypt --jsonl` accept them
     #[arg(long = "out", value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
+    /// Batch mode: make a data key for each input line, which is an object with an optional "id", and its
+    /// own "key" and "context"
+    #[arg(long, conflicts_with = "count")]
+    pub(crate) jsonl: bool,
+    /// Input file of --jsonl (default or -: stdin)
+    #[arg(long = "in", value_name = "FILE", requires = "jsonl")]
+    pub(crate) input: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) legal: Legal,
 }
@@ -50,10 +61,13 @@ pub(crate) struct DataKey {
 pub(crate) async fn run(cx: &Context, args: &DataKey) -> Result<(), Failure> {
     let context = context(&args.context)?;
     let client = args.legal.attach(cx.client()?)?;
-    let facts = client.key_facts(&args.key).await?;
+    let content = if args.wrapped_only { Content::Public } else { Content::Secret };
+    let Some(name) = args.key.as_deref().filter(|_| !args.jsonl) else {
+        return for_lines(&client, args, &context, content).await;
+    };
+    let facts = client.key_facts(name).await?;
     args.legal.warn_if_unlogged(&facts.key);
     let key = check_before_sealing(&client, facts, &context).await?;
-    let content = if args.wrapped_only { Content::Public } else { Content::Secret };
     let mut output = Destination::open(args.out.as_deref(), content)?;
     let mut left = args.count;
     // Work in batches, so that memory does not grow with `--count`.
@@ -62,13 +76,44 @@ pub(crate) async fn run(cx: &Context, args: &DataKey) -> Result<(), Failure> {
         let (data_keys, report) = client.data_keys(&key, count as usize, &context).await?;
         warn(&client, &report);
         for data_key in &data_keys {
-            let mut line = bytes_field("wrapped", &data_key.wrapped);
-            if !args.wrapped_only {
-                line.extend(bytes_field("plaintext", data_key.plaintext.expose()));
-            }
-            write_line(&mut output, line)?;
+            write_line(&mut output, fields(data_key, !args.wrapped_only))?;
         }
         left -= count;
     }
     Ok(output.keep()?)
+}
+
+/// Generates a data key for each input line.
+async fn for_lines(
+    client: &Client,
+    args: &DataKey,
+    context: &EncryptionContext,
+    content: Content,
+) -> Result<(), Failure> {
+    let (path, out) = (args.input.as_deref(), args.out.as_deref());
+    refuse_redirection(path, out)?;
+    let key = match &args.key {
+        Some(name) => Some(check_for_lines(client, client.key_facts(name).await?).await?),
+        None => None,
+    };
+    key.iter().for_each(|sealing| args.legal.warn_if_unlogged(&sealing.key));
+    let (mut records, input) = (Records::new(client, key), Input::open(path, out)?);
+    let output = input.output(content)?;
+    let work = async |_, lines: Vec<Settings>| {
+        Ok(records.data_keys(&lines, context, !args.wrapped_only).await)
+    };
+    let none: [Field; 0] = [];
+    jsonl::run_with(input, output, (none, &[Setting::Context, Setting::Key]), work).await
+}
+
+/// Returns the fields of a data key's line.
+pub(super) fn fields(
+    data_key: &quorate_client::DataKey,
+    with_plaintext: bool,
+) -> Map<String, Value> {
+    let mut line = bytes_field("wrapped", &data_key.wrapped);
+    if with_plaintext {
+        line.extend(bytes_field("plaintext", data_key.plaintext.expose()));
+    }
+    line
 }

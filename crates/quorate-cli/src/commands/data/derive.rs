@@ -1,6 +1,9 @@
 //! `quorate derive`: a secret from an input that no node sees.
 
-use super::crypt::{context, warn};
+use super::{
+    crypt::{context, warn},
+    records::Records,
+};
 use crate::{
     commands::legal::Legal,
     context::Context,
@@ -8,7 +11,7 @@ use crate::{
     io::{
         destination::{Content, is_terminal},
         input::{Input, refuse_redirection},
-        jsonl::{self, Item, bytes_field},
+        jsonl::{self, Item, Setting, Settings, bytes_field},
         output::Output as Form,
     },
 };
@@ -26,8 +29,8 @@ use zeroize::Zeroizing;
 #[derive(Debug, Default, Args)]
 pub(crate) struct Derive {
     /// The key's name
-    #[arg(long)]
-    pub(crate) key: String,
+    #[arg(long, required_unless_present = "jsonl")]
+    pub(crate) key: Option<String>,
     /// The key's version; each version derives different secrets (default: the newest)
     #[arg(long, value_name = "N")]
     pub(crate) key_version: Option<u32>,
@@ -46,7 +49,8 @@ pub(crate) struct Derive {
     /// Encoding of the secret (default: hex on a terminal and in JSON, else raw)
     #[arg(long, value_enum)]
     pub(crate) encoding: Option<Encoding>,
-    /// Batch mode: convert lines of {"input": base64} to {"secret": base64}, with an optional "id"
+    /// Batch mode: convert lines of {"input": base64} to {"secret": base64}, with an optional "id". A line may
+    /// have its own "context", "key" and "key_version"
     #[arg(long, conflicts_with = "encoding")]
     pub(crate) jsonl: bool,
     #[command(flatten)]
@@ -88,23 +92,29 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
         .transpose()?;
     let client = args.legal.attach(cx.client()?)?;
     // Each version derives other secrets, so a repeat after a rotation needs `--key-version`.
-    let key = match version {
-        Some(version) => client.version_record(&args.key, version).await?,
-        None => client.key_record(&args.key).await?,
+    let key = match (&args.key, version) {
+        (Some(name), Some(version)) => Some(client.version_record(name, version).await?),
+        (Some(name), None) => Some(client.key_record(name).await?),
+        (None, _) => None,
     };
     let from = Input::open(args.path(), args.out.as_deref())?;
     // Opened before any node is asked, so that a wrong path costs no use of the key.
     let mut output = from.output(Content::Secret)?;
     // With `--jsonl`, each line gives one secret.
-    if args.jsonl {
-        let derive = async |items: Vec<[Item; 1]>| {
+    let Some(key) = key.clone().filter(|_| !args.jsonl) else {
+        let mut records = Records::new(&client, key.map(Into::into));
+        let derive = async |items: Vec<[Item; 1]>, lines: Vec<Settings>| {
+            let Some(key) = records.common_key(&lines, &context) else {
+                return Ok(records.derive((&items, lines), &context, version).await);
+            };
             let inputs: Vec<&[u8]> = items.iter().map(|[i]| &i[..]).collect();
             let (derived, report) = client.derive_with_report(&key, &inputs, &context).await?;
             warn(&client, &report);
-            Ok(derived.iter().map(|s| Ok(bytes_field("secret", s.expose()))).collect())
+            Ok(derived.iter().map(|s| Ok(bytes_field("secret", s.expose()).into())).collect())
         };
-        return jsonl::run(from, output, ["input"], derive).await;
-    }
+        let allowed = [Setting::Context, Setting::Key, Setting::KeyVersion];
+        return jsonl::run_with(from, output, (["input"], &allowed), derive).await;
+    };
     // Otherwise the whole input gives a single secret.
     let input = read_all(from)?;
     let (derived, report) = client.derive_with_report(&key, &[&input[..]], &context).await?;

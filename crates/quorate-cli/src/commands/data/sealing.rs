@@ -13,13 +13,34 @@ use quorate_client::{
 use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess};
 use std::collections::BTreeSet;
 
+/// A key that has passed the checks, with its grants if this client may see them.
+pub(super) struct Sealing {
+    pub(super) key: Key,
+    access: Option<SetAccess>,
+}
+
+impl From<Key> for Sealing {
+    fn from(key: Key) -> Self {
+        Self { key, access: None }
+    }
+}
+
 /// Checks that ciphertexts under a key can be decrypted later, and returns the key. Every command
-/// that seals calls this before it opens its output.
+/// that seals calls this or [`check_for_lines`] before it opens its output.
 pub(super) async fn check_before_sealing(
     client: &Client,
     facts: KeyFacts,
     context: &EncryptionContext,
 ) -> Result<Key, Failure> {
+    let sealing = check_for_lines(client, facts).await?;
+    if let Some(warning) = sealing.context_warning(client, context) {
+        eprintln!("warning: {warning}");
+    }
+    Ok(sealing.key)
+}
+
+/// Does the checks that need no context, since each line may have its own.
+pub(super) async fn check_for_lines(client: &Client, facts: KeyFacts) -> Result<Sealing, Failure> {
     // The SDK would refuse it too, but only after `reencrypt` has spent a decryption.
     if facts.key.scheme().is_rsa_oaep() {
         return Err(Failure::usage(format!(
@@ -28,14 +49,14 @@ pub(super) async fn check_before_sealing(
             facts.key.name()
         )));
     }
-    check_key(client, facts, Some(context)).await
+    let access = facts.access.as_ref().map(|current| current.access.clone());
+    Ok(Sealing { key: check_key(client, facts).await?, access })
 }
 
-/// Does [`check_before_sealing`] for any key. `context` is `None` if ciphertexts are bound to none.
+/// Does [`check_for_lines`] for any key.
 pub(super) async fn check_key(
     client: &Client,
     KeyFacts { key, state, access }: KeyFacts,
-    context: Option<&EncryptionContext>,
 ) -> Result<Key, Failure> {
     let name = key.name();
     let warning = key.check_state().map_err(|deletion| {
@@ -59,28 +80,24 @@ pub(super) async fn check_key(
         Err(error) => eprintln!("warning: could not check whether {name} awaits deletion: {error}"),
     }
     warn_of_access(client, &key, access.as_ref()).await;
-    if let Some((current, context)) = access.zip(context) {
-        warn_of_context(client, &current.access, context);
-    }
     Ok(key)
 }
 
 /// Warns, once for each version, of hybrid data that moves to a key without that layer.
 pub(super) struct Downgrades<'a> {
     client: &'a Client,
-    to: &'a Key,
     seen: BTreeSet<(KeyName, KeyVersion)>,
 }
 
 impl<'a> Downgrades<'a> {
-    pub(super) fn new(client: &'a Client, to: &'a Key) -> Self {
-        Self { client, to, seen: BTreeSet::new() }
+    pub(super) fn new(client: &'a Client) -> Self {
+        Self { client, seen: BTreeSet::new() }
     }
 
     /// Looks at the key that a ciphertext names. Its decryption reports any defect.
-    pub(super) async fn check(&mut self, ciphertext: &[u8]) {
+    pub(super) async fn check(&mut self, ciphertext: &[u8], to: &Key) {
         let is_hybrid = |key: &Key| key.public().scheme().is_hybrid();
-        if !is_hybrid(self.to)
+        if !is_hybrid(to)
             && let Ok((name, version)) = self.client.ciphertext_key(ciphertext)
             && self.seen.insert((name.clone(), version))
             && self.client.version_record(name.as_str(), version).await.is_ok_and(|k| is_hybrid(&k))
@@ -88,8 +105,8 @@ impl<'a> Downgrades<'a> {
             eprintln!(
                 "warning: {name} version {version} is hybrid and {} version {} is not: a quantum \
                  computer could open the result",
-                self.to.name(),
-                self.to.version()
+                to.name(),
+                to.version()
             );
         }
     }
@@ -124,23 +141,28 @@ async fn warn_of_access(client: &Client, key: &Key, access: Option<&KeyAccess>) 
     }
 }
 
-/// Warns if each of this client's grants requires an entry that the context lacks.
-fn warn_of_context(client: &Client, access: &SetAccess, context: &EncryptionContext) {
-    // A client cannot see the members of groups, so every group's grant may be its own.
-    let grants = access
-        .grants_for(client.identity())
-        .filter(|grant| grant.until.is_none_or(|until| now() <= until));
-    let lacking = |grant: &KeyGrant| {
-        grant.required.iter().find(|entry| !entry.is_in(context)).map(ToString::to_string)
-    };
-    // Collecting gives `None` as soon as one grant lacks nothing.
-    if let Some(entries) = grants.map(lacking).collect::<Option<Vec<_>>>()
-        && !entries.is_empty()
-    {
-        eprintln!(
-            "warning: this client cannot decrypt the result: its grant for {} needs the context {}",
+impl Sealing {
+    /// Returns a warning if each of this client's grants requires an entry that the context lacks.
+    pub(super) fn context_warning(
+        &self,
+        client: &Client,
+        context: &EncryptionContext,
+    ) -> Option<String> {
+        let access = self.access.as_ref()?;
+        // A client cannot see the members of groups, so every group's grant may be its own.
+        let grants = access
+            .grants_for(client.identity())
+            .filter(|grant| grant.until.is_none_or(|until| now() <= until));
+        let lacking = |grant: &KeyGrant| {
+            grant.required.iter().find(|entry| !entry.is_in(context)).map(ToString::to_string)
+        };
+        // Collecting gives `None` as soon as one grant lacks nothing.
+        let entries =
+            grants.map(lacking).collect::<Option<Vec<_>>>().filter(|all| !all.is_empty())?;
+        Some(format!(
+            "this client cannot decrypt the result: its grant for {} needs the context {}",
             access.name,
             entries.join(" or ")
-        );
+        ))
     }
 }

@@ -1,6 +1,6 @@
 //! The input lines whose content the output lacks. A file that has one of them is not replaced.
 
-use super::{Field, Item, Line, Lines, from_base64, parse};
+use super::{Item, Line, Lines, Shape, from_base64, parse};
 use crate::{error::Failure, io::input::Origin};
 use std::{collections::HashSet, fs::File, path::Path};
 use zeroize::Zeroizing;
@@ -49,7 +49,7 @@ impl Losses {
     pub(super) fn protect<const N: usize>(
         &self,
         origin: &Origin,
-        fields: [Field; N],
+        fields: Shape<'_, N>,
         total: u64,
     ) -> Result<(), Failure> {
         let Some(first) = &self.first else { return Ok(()) };
@@ -72,7 +72,7 @@ impl Losses {
     }
 
     /// Searches a file for the lines. Returns `None` if the answer is unknown.
-    fn occur_in<const N: usize>(&self, path: &Path, fields: [Field; N]) -> Option<bool> {
+    fn occur_in<const N: usize>(&self, path: &Path, fields: Shape<'_, N>) -> Option<bool> {
         let mut lines = Lines::new(File::open(path).ok()?);
         while let Some(text) = lines.next().ok()? {
             if self.fingerprints.contains(&parse(&text, fields).0.fingerprint) {

@@ -2,10 +2,14 @@
 
 use super::*;
 
+fn text() -> Shape<'static, 1> {
+    Shape { fields: ["text".into()], allowed: &[] }
+}
+
 async fn lines(input: &str) -> (Vec<Value>, Result<(), Failure>, usize) {
     let mut out = Vec::new();
     let mut calls = 0;
-    let ended = each(input.as_bytes(), &mut out, ["text"], async |items: Vec<[Item; 1]>| {
+    let ended = each(input.as_bytes(), &mut out, text(), async |items: Vec<[Item; 1]>, _| {
         calls += 1;
         let one = |[text]: &[Item; 1]| match text.len() {
             0 => Err(Failure::verification("empty")),
@@ -52,7 +56,8 @@ async fn results_and_faults_stand_in_their_lines() {
 
 #[tokio::test]
 async fn ciphertext_field_accepts_either_name_not_both() {
-    let parsed = |line: &str| parse(line.as_bytes(), [SEALED]).1.map(|[item]| item.to_vec());
+    let shape = |field| Shape { fields: [field], allowed: &[] };
+    let parsed = |line: &str| parse(line.as_bytes(), shape(SEALED)).1.map(|([i], _)| i.to_vec());
     assert_eq!(parsed("{\"ciphertext\": \"YQ==\"}").unwrap(), b"a");
     assert_eq!(parsed("{\"wrapped\": \"Yg==\"}").unwrap(), b"b");
     let both = parsed("{\"wrapped\": \"Yg==\", \"ciphertext\": \"YQ==\"}").unwrap_err();
@@ -62,7 +67,7 @@ async fn ciphertext_field_accepts_either_name_not_both() {
     assert_eq!(parsed(clear).unwrap(), b"b");
     let clear = parsed("{\"plaintext\": \"YQ==\", \"ciphertext\": \"Yg==\"}").unwrap_err();
     assert!(clear.message.starts_with("plaintext means nothing here"), "{clear}");
-    let other = parse(b"{\"wrapped\": \"Yg==\"}", ["plaintext".into()]).1;
+    let other = parse(b"{\"wrapped\": \"Yg==\"}", shape("plaintext".into())).1;
     assert!(other.is_err());
 }
 
@@ -95,7 +100,7 @@ async fn what_concerns_all_ends_the_run() {
     let input = "{\"text\": \"YQ==\"}\n".repeat(MAX_ITEMS + 1);
     let mut out = Vec::new();
     let mut calls = 0;
-    let ended = each(input.as_bytes(), &mut out, ["text"], async |items: Vec<[Item; 1]>| {
+    let ended = each(input.as_bytes(), &mut out, text(), async |items: Vec<[Item; 1]>, _| {
         calls += 1;
         match calls {
             1 => Ok(items.iter().map(|_| Ok(Map::new())).collect()),
@@ -114,7 +119,7 @@ async fn what_concerns_all_ends_the_run() {
 
 async fn echoed(input: &str, padding: usize) -> (String, Result<(), Failure>) {
     let mut out = Vec::new();
-    let ended = each(input.as_bytes(), &mut out, ["text"], async |items: Vec<[Item; 1]>| {
+    let ended = each(input.as_bytes(), &mut out, text(), async |items: Vec<[Item; 1]>, _| {
         let padded = |[text]: &[Item; 1]| [&text[..], &vec![0; padding]].concat();
         Ok(items.iter().map(|item| Ok(bytes_field("text", &padded(item)))).collect())
     })

@@ -119,7 +119,7 @@ impl Endpoint {
             grouped.push(Ok(((has_context, *count / MAX_ITEMS), input)));
             *count += 1;
         }
-        in_groups(grouped, || 0, |_, inputs| self.call(inputs)).await
+        in_groups(None, grouped, |_, inputs| self.call(inputs)).await
     }
 
     /// Tries each address. A standby's redirect is not followed, so the token goes nowhere else.
