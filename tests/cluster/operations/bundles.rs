@@ -9,7 +9,7 @@ use quorate_client::{
     transport::{BoxFuture, Details, Question, Replies, Transport},
 };
 use quorate_rpc::v1::{Bundle, BundleResponse};
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, binary, ok};
 use quorate_types::{Millis, RefusalReason};
 use std::{
     collections::BTreeSet,
@@ -365,6 +365,7 @@ async fn a_false_joint_proof_names_its_node() {
     for result in client.encrypt_each(&page.items()).await {
         let error = result.unwrap_err();
         assert!(matches!(error, Error::NoQuorum { got: 1, .. }), "{error}");
+        assert!(error.to_string().contains("node-2"), "{error}");
     }
 }
 
@@ -410,5 +411,44 @@ async fn replayed_seals_under_expired_keys_accuse_no_node() {
     for result in client.encrypt_each(&page.items()).await {
         let error = result.unwrap_err();
         assert!(matches!(error, Error::Refused { .. }), "{error}");
+    }
+}
+
+/// Needs `QUORATE_OLD_BINARIES`, a folder with the programs of a release that knows no bundles.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn pages_open_at_every_stage_of_an_upgrade() {
+    let Some(earlier) = env::var_os("QUORATE_OLD_BINARIES") else {
+        return println!("SKIPPED: QUORATE_OLD_BINARIES names no earlier release");
+    };
+    let mut cluster = with_keys(Cluster::of(3).threshold(2).binaries(Path::new(&earlier)).start());
+    run(&cluster, "operator key create signs --purpose sign --client client");
+    // The quorum then consists of these two, whatever their releases.
+    cluster.stop(3);
+    for upgraded in [None, Some(0), Some(1), Some(2)] {
+        match upgraded {
+            Some(0) => {
+                cluster.stop_coordinator();
+                cluster.start_coordinator_as(Command::new(binary("quorate-coordinator")));
+            }
+            Some(node) => {
+                cluster.stop(node);
+                cluster.start_node_as(node, Command::new(binary("quorate-node")));
+            }
+            None => {}
+        }
+        cluster.wait_until_serving();
+        let (client, relay) = relayed(&cluster).await;
+        let page = Page::of(&client, &["north", "south", "inbox"], 9).await;
+        let (sealed, liars) = page.encrypt_and_blame(&client).await;
+        page.assert_opens(&client, &sealed).await;
+        let (singles, bundles) = relay.turn(Conduct::Honest);
+        assert_eq!((singles == 0, liars), (upgraded.is_some(), BTreeSet::new()), "{bundles:?}");
+        // So many signatures make the client draw nonces with hints.
+        for _ in 0..3 {
+            for signed in client.each(32, |_| client.sign("signs", b"text")).await {
+                signed.unwrap();
+            }
+        }
     }
 }

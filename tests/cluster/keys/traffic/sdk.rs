@@ -2,7 +2,7 @@
 
 use super::{Caller, Kind, Outcome, Subject, TEXT};
 use quorate_client::{
-    Client, EncryptionContext, Key, KeyVersion, ToUnwrap, ToWrap,
+    Client, EncryptionContext, Key, KeyVersion, Keyed, ToDecrypt, ToUnwrap, ToWrap,
     ecdsa::Input,
     rsa::{Hash, Message, Oaep, Padding},
 };
@@ -58,6 +58,7 @@ impl Sdk {
                     assert_eq!(&opened?[..], TEXT);
                 }
             }
+            1 if turn % 8 == 5 => Box::pin(Self::page(client, key)).await?,
             1 => {
                 let again = client.reencrypt(oldest, context, key, context).await?;
                 assert_eq!(&client.decrypt(&again, context).await?[..], TEXT);
@@ -72,6 +73,20 @@ impl Sdk {
                 let opened = client.decrypt_async_stream(&sealed.writer[..], Vec::new(), context);
                 assert_eq!(opened.await?.writer, TEXT);
             }
+        }
+        Ok(())
+    }
+
+    async fn page(client: &Client, key: &Key) -> Outcome {
+        let rows = ["1", "2", "3"].map(|row| EncryptionContext::from_pairs([("row", row)]));
+        let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let items = Vec::from_iter(rows.iter().map(|context| Keyed { key, data: TEXT, context }));
+        let sealed =
+            client.encrypt_each(&items).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let stored =
+            sealed.iter().zip(&rows).map(|(c, context)| ToDecrypt { ciphertext: c, context });
+        for opened in client.decrypt_each(&Vec::from_iter(stored)).await {
+            assert_eq!(&opened?[..], TEXT);
         }
         Ok(())
     }
