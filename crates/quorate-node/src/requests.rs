@@ -149,7 +149,8 @@ impl Reply {
     /// Returns the label for metrics.
     pub(crate) fn outcome(&self) -> &'static str {
         match self {
-            Self::Sealed(..) | Self::Bundled => "granted",
+            Self::Sealed(..) => "granted",
+            Self::Bundled => "granted",
             Self::Refused(reason, _) | Self::Unmet(reason, ..) => outcome_of(*reason),
         }
     }

@@ -173,16 +173,12 @@ impl Page {
     }
 
     fn items(&self) -> Vec<Keyed<'_>> {
-        self.0.iter().map(|(key, data, context)| Keyed { key, data, context }).collect()
+        self.0.iter().map(|(key, data, context)| Keyed::new(key, data, context)).collect()
     }
 
     fn stored<'a>(&'a self, sealed: &'a [Vec<u8>]) -> Vec<ToDecrypt<'a>> {
         let contexts = self.0.iter().map(|(.., context)| context);
-        sealed
-            .iter()
-            .zip(contexts)
-            .map(|(c, context)| ToDecrypt { ciphertext: c, context })
-            .collect()
+        sealed.iter().zip(contexts).map(|(c, context)| ToDecrypt::new(c, context)).collect()
     }
 
     async fn encrypt(&self, client: &Client) -> Vec<Vec<u8>> {
@@ -223,7 +219,7 @@ async fn a_page_travels_in_full_bundles_and_equals_single_calls() {
 
     let stored = page.stored(&sealed[..3]);
     let (to, to_context) = (&page.0[1].0, &row("moved"));
-    let items = Vec::from_iter(stored.iter().map(|&from| ToReencrypt { from, to, to_context }));
+    let items = Vec::from_iter(stored.iter().map(|&from| ToReencrypt::new(from, to, to_context)));
     for (moved, (_, text, _)) in client.reencrypt_each(&items).await.into_iter().zip(&page.0) {
         assert_eq!(*client.decrypt(&moved.unwrap(), to_context).await.unwrap(), *text);
     }

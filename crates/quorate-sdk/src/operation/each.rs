@@ -10,6 +10,7 @@ use quorate_types::EncryptionContext;
 
 /// An input of [`Client::encrypt_each`] or [`Client::derive_each`].
 #[derive(Clone, Copy)]
+#[non_exhaustive]
 pub struct Keyed<'a> {
     /// The key version to use.
     pub key: &'a Key,
@@ -19,8 +20,17 @@ pub struct Keyed<'a> {
     pub context: &'a EncryptionContext,
 }
 
+impl<'a> Keyed<'a> {
+    /// Creates an item.
+    #[must_use]
+    pub const fn new(key: &'a Key, data: &'a [u8], context: &'a EncryptionContext) -> Self {
+        Self { key, data, context }
+    }
+}
+
 /// An input of [`Client::decrypt_each`].
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct ToDecrypt<'a> {
     /// A ciphertext or a stored data key, which names its key.
     pub ciphertext: &'a [u8],
@@ -28,8 +38,17 @@ pub struct ToDecrypt<'a> {
     pub context: &'a EncryptionContext,
 }
 
+impl<'a> ToDecrypt<'a> {
+    /// Creates an item.
+    #[must_use]
+    pub const fn new(ciphertext: &'a [u8], context: &'a EncryptionContext) -> Self {
+        Self { ciphertext, context }
+    }
+}
+
 /// An input of [`Client::reencrypt_each`].
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct ToReencrypt<'a> {
     /// The ciphertext with its context.
     pub from: ToDecrypt<'a>,
@@ -37,6 +56,14 @@ pub struct ToReencrypt<'a> {
     pub to: &'a Key,
     /// The context of the result.
     pub to_context: &'a EncryptionContext,
+}
+
+impl<'a> ToReencrypt<'a> {
+    /// Creates an item.
+    #[must_use]
+    pub const fn new(from: ToDecrypt<'a>, to: &'a Key, to_context: &'a EncryptionContext) -> Self {
+        Self { from, to, to_context }
+    }
 }
 
 /// # Process a page of records
@@ -53,16 +80,10 @@ pub struct ToReencrypt<'a> {
 /// let key = client.key("tenant-7").await?;
 /// let first = EncryptionContext::from_pairs([("row", "1")])?;
 /// let second = EncryptionContext::from_pairs([("row", "2")])?;
-/// let items = [
-///     Keyed { key: &key, data: b"Alice", context: &first },
-///     Keyed { key: &key, data: b"Bob", context: &second },
-/// ];
+/// let items = [Keyed::new(&key, b"Alice", &first), Keyed::new(&key, b"Bob", &second)];
 /// let stored = client.encrypt_each(&items).await.into_iter().collect::<Result<Vec<_>, _>>()?;
 ///
-/// let page = [
-///     ToDecrypt { ciphertext: &stored[0], context: &first },
-///     ToDecrypt { ciphertext: &stored[1], context: &second },
-/// ];
+/// let page = [ToDecrypt::new(&stored[0], &first), ToDecrypt::new(&stored[1], &second)];
 /// for result in client.decrypt_each(&page).await {
 ///     match result {
 ///         Ok(plaintext) => println!("{} bytes", plaintext.len()),

@@ -80,11 +80,10 @@ impl Sdk {
     async fn page(client: &Client, key: &Key) -> Outcome {
         let rows = ["1", "2", "3"].map(|row| EncryptionContext::from_pairs([("row", row)]));
         let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let items = Vec::from_iter(rows.iter().map(|context| Keyed { key, data: TEXT, context }));
+        let items = Vec::from_iter(rows.iter().map(|context| Keyed::new(key, TEXT, context)));
         let sealed =
             client.encrypt_each(&items).await.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let stored =
-            sealed.iter().zip(&rows).map(|(c, context)| ToDecrypt { ciphertext: c, context });
+        let stored = sealed.iter().zip(&rows).map(|(c, context)| ToDecrypt::new(c, context));
         for opened in client.decrypt_each(&Vec::from_iter(stored)).await {
             assert_eq!(&opened?[..], TEXT);
         }
