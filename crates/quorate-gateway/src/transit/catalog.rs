@@ -350,5 +350,5 @@ pub(super) const MAX_CACHE: u32 = 10_000;
 const MAX_PAGES: usize = 400;
 /// The most mounts whose names the door remembers.
 const MAX_MOUNTS: usize = 256;
-/// The most keys that change at a time.
-const TURNS: usize = 16;
+/// The most keys that change at a time: as many as a coordinator carries to a node in one call.
+const TURNS: usize = 64;
