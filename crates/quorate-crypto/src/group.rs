@@ -105,6 +105,12 @@ pub struct EncodedPoint {
 }
 
 impl EncodedPoint {
+    /// Erases a secret point that is about to be dropped.
+    pub(crate) fn wipe(&mut self) {
+        zeroize::Zeroize::zeroize(&mut self.point);
+        zeroize::Zeroize::zeroize(&mut self.bytes);
+    }
+
     /// Encodes a point that is not the identity.
     ///
     /// # Errors

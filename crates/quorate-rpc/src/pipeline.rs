@@ -113,7 +113,7 @@ impl Pipeline {
     }
 
     /// Calls `Bundles.Evaluate`. Returns `None` if the peer is of an earlier release, which is asked
-    /// again only after a while. Not a stable interface.
+    /// again only after a while, or if no unary call is free: single requests have the stream. Not a stable interface.
     ///
     /// # Errors
     /// The peer's fault, or that of the connection.
@@ -123,7 +123,8 @@ impl Pipeline {
         bundle: impl FnOnce() -> v1::Bundle,
         deadline: Deadline,
     ) -> Result<Option<v1::BundleResponse>, Fault> {
-        if is_recent(lock(&self.0.state).lacked_bundles_at) {
+        let is_full = self.0.unary.available_permits() == 0;
+        if is_full || is_recent(lock(&self.0.state).lacked_bundles_at) {
             return Ok(None);
         }
         let unary = || async {

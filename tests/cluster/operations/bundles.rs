@@ -22,6 +22,7 @@ use std::{
     },
     time::{Duration, UNIX_EPOCH},
 };
+use tokio::sync::Barrier;
 
 /// What a coordinator does with bundles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,10 +42,12 @@ enum Conduct {
     ReplaysAnswers,
     CrossesNodes,
     DamagesSeals,
+    /// Meets the test at the barrier twice before it relays.
+    Waits,
 }
 
 /// A coordinator that counts its messages, and may meddle with bundles.
-struct Relay(CoordinatorTransport, Mutex<Seen>);
+struct Relay(CoordinatorTransport, Mutex<Seen>, Barrier);
 
 #[derive(Default)]
 struct Seen {
@@ -87,6 +90,7 @@ impl Transport for Relay {
             let mut bundle = original.clone();
             match conduct {
                 Conduct::Lacks => return Ok(None),
+                Conduct::Waits => _ = (self.2.wait().await, self.2.wait().await),
                 Conduct::Drops => _ = bundle.requests.remove(0),
                 Conduct::Reorders => bundle.requests.reverse(),
                 Conduct::Doubles => bundle.requests[1] = bundle.requests[0].clone(),
@@ -136,7 +140,7 @@ async fn relayed_by(cluster: &Cluster, builder: ClientBuilder) -> (Client, Arc<R
     let home = Home::open(cluster.home("client")).unwrap();
     let identity = home.identity(None).unwrap();
     let mut all = CoordinatorTransport::all(&identity, home.cluster().roster(), &[]).unwrap();
-    let relay = Arc::new(Relay(all.remove(0), Mutex::default()));
+    let relay = Arc::new(Relay(all.remove(0), Mutex::default(), Barrier::new(2)));
     let builder = builder.home(cluster.home("client")).timeout(Duration::from_secs(60));
     let client = builder.transport(relay.clone()).build().unwrap();
     client.derive("ids", b"first", &row("first")).await.unwrap();
@@ -407,6 +411,33 @@ async fn replayed_seals_under_expired_keys_accuse_no_node() {
     for result in client.encrypt_each(&page.items()).await {
         let error = result.unwrap_err();
         assert!(matches!(error, Error::Refused { .. }), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
+async fn a_cancelled_call_makes_no_other_go_out_again() {
+    let cluster = with_keys(Cluster::of(3).threshold(2).start());
+    let (client, relay) = relayed(&cluster).await;
+    let page = Page::of(&client, &["north"], 3).await;
+    let (client, relay, items) = (&client, &relay, &page.items());
+    for cancelled in 0..3 {
+        relay.turn(Conduct::Waits);
+        let call = |at: usize| async move {
+            let encryption = client.encrypt(items[at].key, items[at].data, items[at].context);
+            if at != cancelled {
+                return encryption.await.is_ok();
+            }
+            tokio::select! {
+                _ = encryption => panic!("the relay holds the bundle"),
+                _ = relay.2.wait() => {}
+            }
+            relay.2.wait().await;
+            true
+        };
+        let ended = tokio::time::timeout(Duration::from_secs(120), client.each(3, call)).await;
+        assert_eq!(ended.unwrap(), [true; 3]);
+        assert_eq!(relay.turn(Conduct::Honest), (0, vec![3]));
     }
 }
 

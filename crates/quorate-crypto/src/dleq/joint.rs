@@ -30,6 +30,12 @@ pub struct Proved {
     pub(crate) partials: Vec<EncodedPoint>,
 }
 
+impl Drop for Proved {
+    fn drop(&mut self) {
+        self.partials.iter_mut().for_each(EncodedPoint::wipe);
+    }
+}
+
 /// Proves that each partial is `share / divisor` times its point. `context` binds the epoch, the
 /// node and the requests.
 ///

@@ -5,6 +5,7 @@ use super::{
     reply::{self, Reply},
 };
 use crate::base::{Failure, FailureKind, note_doubt, note_refusal};
+use futures_util::{StreamExt, stream};
 use http::StatusCode;
 use quorate_sdk::Client;
 use serde_json::Value;
@@ -146,12 +147,17 @@ where
             results.extend(ended?);
         }
     } else {
-        for (_, call) in calls {
-            results.extend(call.await?);
+        let calls = Vec::from_iter(calls.map(|(_, call)| call));
+        let mut running = stream::iter(calls).buffer_unordered(CALLS_WITHOUT_CLIENT);
+        while let Some(ended) = running.next().await {
+            results.extend(ended?);
         }
     }
     Ok(results.into_values().collect())
 }
+
+/// The groups at a time whose work is not the nodes', such as that of the server of a migration.
+const CALLS_WITHOUT_CLIENT: usize = 8;
 
 fn first_throttled<'a, T: 'a>(
     results: impl IntoIterator<Item = &'a Result<T, Failure>>,
@@ -160,11 +166,14 @@ fn first_throttled<'a, T: 'a>(
     failures.find(|failure| failure.kind == FailureKind::Throttled)
 }
 
+/// Results with their positions in a batch.
+type Placed<O> = Vec<(usize, Result<O, Failure>)>;
+
 /// Pairs the results of one group with their positions in the batch.
 fn with_positions<O>(
     positions: Vec<usize>,
     outputs: Result<Results<O>, Failure>,
-) -> Result<Vec<(usize, Result<O, Failure>)>, Failure> {
+) -> Result<Placed<O>, Failure> {
     match outputs {
         Ok(results) => Ok(positions.into_iter().zip(results).collect()),
         // The group's own input is at fault, or it was late for a limit. Others may still succeed.

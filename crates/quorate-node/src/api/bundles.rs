@@ -6,7 +6,7 @@ use crate::{
     timing::REQUEST_TIMEOUT,
 };
 use futures_util::future::join_all;
-use quorate_crypto::tdh2::Divisor;
+use quorate_crypto::{tdh2::Divisor, wrap::Nonce};
 use quorate_rpc::{
     Deadline, Fault, Peer, bundle,
     v1::{Bundle, BundleResponse, BundledRequest, NodeBundle, bundles_server::Bundles},
@@ -53,7 +53,12 @@ impl Api {
             deadline: deadline.instant().into_std(),
         };
         let requests: Vec<Incoming> = requests.into_iter().map(unpack).collect();
-        if requests.iter().map(size).sum::<usize>() > MAX_SIZE {
+        // The nonce of a damaged ciphertext may begin like an item of RSA, and must not void the others.
+        let bound = |request: &Incoming| match request.items.first() {
+            Some(item) if item.len() == size_of::<Nonce>() => request.items.len(),
+            _ => size(request),
+        };
+        if requests.iter().map(bound).sum::<usize>() > MAX_SIZE {
             return Err(Fault::invalid(format!("a bundle has at most {MAX_SIZE} items")));
         }
         let turn = self.turn(peer.key, Some(peer.addr), &requests, deadline).await?;

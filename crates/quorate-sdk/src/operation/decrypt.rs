@@ -22,7 +22,10 @@ use quorate_crypto::{
 use quorate_types::{
     EncryptionContext, Format, KeyName, KeyVersion, Purpose, RefusalReason, ciphertext::Sealed,
 };
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering},
+};
 use zeroize::Zeroizing;
 
 /// A decrypted message, wiped on drop.
@@ -135,12 +138,21 @@ impl Client {
             // `None` keeps the place of a ciphertext whose result comes with its group.
             results.push(added.err().map(|error| Err(error.into())));
         }
+        // After the batch has failed, no group asks nodes or approvers for a result that nobody gets.
+        let has_failed = &AtomicBool::new(false);
         // Ask a quorum for each group's payload keys, and open the payloads locally.
         let (mut report, is_mixed, mut calls) = (Report::default(), groups.len() > 1, Vec::new());
         for (id, heads) in groups {
-            calls.push((heads.len(), self.decrypt_group(id, heads, context, is_mixed)));
+            calls.push((heads.len(), async move {
+                if has_failed.load(Ordering::Relaxed) {
+                    return None;
+                }
+                let group = self.decrypt_group(id, heads, context, is_mixed).await;
+                has_failed.fetch_or(group.is_err(), Ordering::Relaxed);
+                Some(group)
+            }));
         }
-        for group in self.in_bundles(calls).await {
+        for group in self.in_bundles(calls).await.into_iter().flatten() {
             let (opened, group_report) = group?;
             opened.into_iter().for_each(|(at, result)| results[at] = Some(result));
             report.merge(group_report);

@@ -5,18 +5,25 @@
 //! flood, and would need several round trips to earn its turns.
 
 use super::{Failed, approval::Approving, queue, sharing::copy_outage};
-use crate::{client::Client, error::Error, key::Key};
+use crate::{
+    client::Client,
+    error::{Error, released::MissingCause},
+    key::Key,
+};
 use futures_util::{
     StreamExt,
-    future::{join, join_all},
-    stream::FuturesOrdered,
+    future::{join, join_all, ready},
+    stream::FuturesUnordered,
 };
 use quorate_host::sync::lock;
 use quorate_types::{Committee, KeyName, KeyVersion, bundle_answer::MAX_REQUESTS};
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::sync::{OnceCell, Semaphore, watch};
@@ -50,6 +57,7 @@ enum Stage {
 /// What the queue learns from the calls of a turn.
 #[derive(Default)]
 struct Outcome {
+    has_waited: bool,
     is_served: bool,
     overload: Option<Duration>,
 }
@@ -67,8 +75,10 @@ struct Batch {
     costly: Semaphore,
     /// For each committee, the outages since its last answer, and the last of them.
     outages: Mutex<HashMap<Committee, (usize, Error)>>,
-    lookups: Mutex<HashMap<(KeyName, KeyVersion), Arc<OnceCell<()>>>>,
+    lookups: Mutex<HashMap<(KeyName, KeyVersion), FirstLookup>>,
 }
+
+type FirstLookup = Arc<OnceCell<()>>;
 
 /// Returns the turn of the running call, if that is part of a batch.
 pub(crate) fn turn() -> Option<Arc<SharedTurn>> {
@@ -86,10 +96,12 @@ impl Client {
         // People approve one use after another, and the wait for them must hold no turn.
         let has_approvals = !matches!(self.2, Approving::Never);
         let (turns, most) = if has_approvals { (1, 1) } else { (TURNS, MAX_REQUESTS) };
-        let (mut calls, batch) = (calls.into_iter().fuse(), Arc::new(Batch::new()));
-        let (mut running, mut results) = (FuturesOrdered::new(), Vec::new());
+        let batch = Arc::new(Batch::new(TURNS + self.0.queue.turns_for_distance()));
+        let (mut calls, mut begun) = (calls.into_iter().peekable(), 0);
+        // A slow turn keeps only its own place.
+        let (mut running, mut results) = (FuturesUnordered::new(), BTreeMap::new());
         loop {
-            while running.len() < turns {
+            while running.len() < turns && calls.peek().is_some() {
                 let (mut size, mut members) = (0, Vec::new());
                 while members.len() < most
                     && size < TURN_SIZE
@@ -98,13 +110,17 @@ impl Client {
                     size += items;
                     members.push(Box::pin(call));
                 }
-                if members.is_empty() {
-                    break;
-                }
-                running.push_back(self.in_one_turn(members, size, Arc::clone(&batch)));
+                let is_lone = begun == 0 && members.len() == 1 && calls.peek().is_none();
+                // A batch within a batch has its turn already, and waiting for another could block both.
+                let needs_turn = !(has_approvals || is_lone || turn().is_some());
+                let outputs = self.in_one_turn(members, size, needs_turn.then(|| batch.clone()));
+                running.push(join(ready(begun), outputs));
+                begun += 1;
             }
-            let Some(outputs) = running.next().await else { return results };
-            results.extend(outputs);
+            let Some((number, outputs)) = running.next().await else {
+                return results.into_values().flatten().collect();
+            };
+            results.insert(number, outputs);
         }
     }
 
@@ -112,12 +128,9 @@ impl Client {
         &self,
         calls: Vec<Pin<Box<F>>>,
         size: usize,
-        batch: Arc<Batch>,
+        batch: Option<Arc<Batch>>,
     ) -> Vec<F::Output> {
-        // A batch within a batch has its turn already, and waiting for another could block both.
-        if calls.len() == 1 || turn().is_some() {
-            return join_all(calls).await;
-        }
+        let Some(batch) = batch else { return join_all(calls).await };
         let stage = watch::Sender::new(Stage::Unwanted);
         let turn = Arc::new(SharedTurn { stage, outcome: Mutex::default(), batch });
         // Each request costs about as much as one more item.
@@ -136,7 +149,7 @@ impl SharedTurn {
     pub(super) async fn run<T, F: Future<Output = Result<T, Failed>>>(
         &self,
         key: &Key,
-        work: impl FnOnce() -> F,
+        work: impl Fn() -> F,
     ) -> Result<T, Failed> {
         let committee = &key.public().committee;
         self.batch.check_outage(committee)?;
@@ -146,18 +159,31 @@ impl SharedTurn {
         // These travel alone, and each is as much work for the nodes as a bundle of others.
         let is_costly = key.scheme().is_rsa() || key.ecdsa_public_key().is_some();
         let _place = if is_costly { self.batch.costly.acquire().await.ok() } else { None };
-        let result = work().await;
-        let mut outcome = lock(&self.outcome);
+        // The outage may have shown while this call waited.
+        self.batch.check_outage(committee)?;
+        // As in the queue, a refusal is only useful if it is prompt.
+        let mut repeats = if lock(&self.outcome).has_waited { queue::MAX_REPEATS } else { 0 };
+        let result = loop {
+            let result = work().await;
+            let Some(pause) = result.as_ref().err().and_then(queue::Failure::pause) else {
+                break result;
+            };
+            lock(&self.outcome).overload = Some(pause);
+            if repeats == 0 {
+                break result;
+            }
+            repeats -= 1;
+            tokio::time::sleep(pause).await;
+        };
+        lock(&self.outcome).is_served |= result.is_ok();
         match &result {
-            Ok(_) => {
-                outcome.is_served = true;
-                lock(&self.batch.outages).remove(committee);
+            Err(Failed::Error(error)) if error.is_busy() => {}
+            Err(Failed::Error(error)) if is_away(committee, error) => {
+                // Few of these run at a time, and their first timeouts must be enough.
+                let weight = if is_costly { MAX_OUTAGES / TURNS } else { 1 };
+                self.batch.note_outage(committee, error, weight);
             }
-            Err(Failed::Error(error)) if error.is_busy() => {
-                outcome.overload = error.overload_pause()
-            }
-            Err(Failed::Error(error)) => self.batch.note_outage(committee, error),
-            Err(_) => {}
+            _ => _ = lock(&self.batch.outages).remove(committee),
         }
         result
     }
@@ -183,15 +209,20 @@ impl SharedTurn {
         if matches!(*self.stage.borrow(), Stage::Ended) {
             return;
         }
+        let waits = AtomicBool::new(false);
         let attempt = || async {
+            lock(&self.outcome).has_waited = waits.load(Ordering::Relaxed);
             self.advance(|stage| matches!(stage, Stage::Wanted), Stage::Running);
             self.stage_after(|stage| matches!(stage, Stage::Running)).await;
             match *lock(&self.outcome) {
-                Outcome { is_served: true, overload: None } => Ok(()),
+                Outcome { is_served: true, overload: None, .. } => Ok(()),
                 Outcome { overload, .. } => Err(Unserved::ByCluster(overload)),
             }
         };
-        if let Err(Unserved::ByQueue(error)) = client.in_turn(size, false, attempt).await {
+        // The second future runs only once the first has had to wait.
+        let note_wait = async { waits.store(true, Ordering::Relaxed) };
+        let (ended, ()) = join(client.in_turn(size, false, attempt), note_wait).await;
+        if let Err(Unserved::ByQueue(error)) = ended {
             self.advance(|stage| matches!(stage, Stage::Wanted), Stage::Refused(error));
         }
     }
@@ -217,8 +248,12 @@ impl SharedTurn {
 }
 
 impl Batch {
-    fn new() -> Self {
-        Self { costly: Semaphore::new(TURNS), outages: Mutex::default(), lookups: Mutex::default() }
+    fn new(costly: usize) -> Self {
+        Self {
+            costly: Semaphore::new(costly),
+            outages: Mutex::default(),
+            lookups: Mutex::default(),
+        }
     }
 
     /// Fails once many calls in a row have found a committee away. A long batch would
@@ -229,12 +264,20 @@ impl Batch {
         lasting.and_then(|(_, error)| copy_outage(error)).map_or(Ok(()), Err)
     }
 
-    fn note_outage(&self, committee: &Committee, error: &Error) {
+    fn note_outage(&self, committee: &Committee, error: &Error, weight: usize) {
         let Some(error) = copy_outage(error) else { return };
         let mut outages = lock(&self.outages);
         let count = outages.get(committee).map_or(0, |(count, _)| *count);
-        outages.insert(committee.clone(), (count + 1, error));
+        outages.insert(committee.clone(), (count + weight, error));
     }
+}
+
+/// Returns whether an error shows that a committee cannot be reached, whatever the key. A missing
+/// canary or share stops only one key.
+fn is_away(committee: &Committee, error: &Error) -> bool {
+    let Error::NoQuorum { missing, needed, .. } = error else { return error.is_outage() };
+    let away = missing.iter().filter(|node| matches!(node.cause(), MissingCause::Fault(_)));
+    away.count() + needed > committee.size()
 }
 
 impl From<Error> for Unserved {

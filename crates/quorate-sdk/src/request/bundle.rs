@@ -13,21 +13,25 @@ use super::{
     sharing::{Destination, Start},
 };
 use crate::{
+    client::Inner,
     error::Error,
     key::Key,
     network::{
         api::avoided,
+        routes::Route,
         transport::{Details, Question, Replies},
     },
     request::report::Report,
 };
 use quorate_crypto::{EncodedPoint, tdh2::Divisor};
+use quorate_host::sync::lock;
 use quorate_rpc::{Deadline, Fault, v1};
 use quorate_types::{
     Hash, NodeIndex,
     bundle_answer::{MAX_REQUESTS, MAX_SIZE},
 };
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use tokio::sync::oneshot;
 
 /// The most bytes of a request that waits for others. A bundle of such requests fits into a message.
 const MAX_BYTES: usize = 24 * 1024;
@@ -65,6 +69,17 @@ struct Member {
 /// The result of a member; `None` if it has to go alone after all.
 type Sent = Option<Result<Round, Fault>>;
 
+/// A member with the channel for its result, which is taken when the member leaves.
+type Letter = (Arc<Member>, Arc<Mutex<Option<oneshot::Sender<Sent>>>>);
+
+/// What a bundle needs on its way, whichever of its calls still wait.
+struct Courier {
+    client: Arc<Inner>,
+    route: Route,
+    /// The key of any member, for their common committee.
+    key: Key,
+}
+
 impl Call<'_> {
     /// Sends a question like [`Call::ask`], in a bundle if it has `bundling` and that is of use.
     pub(super) async fn round(
@@ -82,7 +97,7 @@ impl Call<'_> {
             Arc::new(Member { hash: signed.hash, key, question, divisor, bundling, deadline });
         let sent = match self.start(&member) {
             Some(start) => Box::pin(self.gather(Arc::clone(&member), start)).await,
-            None => Box::pin(self.send(vec![Arc::clone(&member)])).await.pop().flatten(),
+            None => Box::pin(self.send_one(Arc::clone(&member))).await,
         };
         match sent {
             Some(round) => round,
@@ -123,45 +138,52 @@ impl Call<'_> {
             avoid: member.question.avoid.clone(),
             want: member.question.want,
         };
-        let send =
-            |members| async { Ok::<_, Error>((self.send(members).await, Report::default())) };
-        let sent = self.client.bundling.run((destination, start), vec![member], MAX_REQUESTS, send);
-        sent.await.ok()?.0.pop()?
+        let (reply, sent) = oneshot::channel();
+        let letter = (member, Arc::new(Mutex::new(Some(reply))));
+        let send = |letters: Vec<Letter>| async move {
+            let done = vec![(); letters.len()];
+            self.send_letters(letters).await;
+            Ok::<_, Error>((done, Report::default()))
+        };
+        let kind = (destination, start);
+        self.client.bundling.run(kind, vec![letter], MAX_REQUESTS, send).await.ok()?;
+        sent.await.ok()?
     }
 
-    /// Sends requests with the destination of this call, and returns a result for each.
-    async fn send(&self, members: Vec<Arc<Member>>) -> Vec<Sent> {
-        let Some(deadline) = members.iter().map(|member| member.deadline).min() else {
-            return Vec::new();
-        };
-        if let [lone] = &members[..]
-            && lone.bundling.hints.is_none()
-        {
-            return vec![Some(self.alone(lone.question.clone(), lone.divisor, deadline).await)];
-        }
-        let committee = &self.key.public().committee;
-        let named = self.client.answers.named_sessions(committee);
-        // A node that has replaced a member has no share yet.
-        let in_roster =
-            committee.members().iter().filter(|m| self.cluster.names(m.index, &m.identity));
-        let bundle = v1::Bundle {
-            statements: self.client.statements.for_request(deadline).await,
-            requests: members.iter().map(|member| member.request()).collect(),
-            card: self.client.answers.card(self.cluster.fingerprint(), &self.client.identity),
-            sessions: named.iter().map(|(i, (name, _))| (i.get().into(), name.to_vec())).collect(),
-            divisor: Divisor::for_committee(&members[0].question.committee).get(),
-            committee: in_roster.map(|member| member.index.get().into()).collect(),
-            threshold: committee.threshold().get().into(),
-            avoid: avoided(&members[0].question),
-            want: u32::try_from(members[0].question.want).unwrap_or(0),
-        };
-        match self.transport.evaluate_bundle(bundle, deadline).await {
-            Ok(Some(response)) => {
-                self.unpack(&members, response, &named).into_iter().map(Ok).map(Some).collect()
+    /// Sends the requests that have not left yet. A call whose host was cancelled comes here again.
+    async fn send_letters(&self, letters: Vec<Letter>) {
+        let unsent = |(member, reply): Letter| Some((member, lock(&reply).take()?));
+        let (mut members, mut replies): (Vec<_>, Vec<_>) =
+            letters.into_iter().filter_map(unsent).unzip();
+        if members.len() <= 1 {
+            if let Some((member, reply)) = members.pop().zip(replies.pop()) {
+                let _ = reply.send(self.send_one(member).await);
             }
-            Ok(None) => members.iter().map(|_| None).collect(),
-            Err(fault) => members.iter().map(|_| Some(Err(fault.clone()))).collect(),
+        } else if let Some(courier) = self.courier() {
+            // The bundle outlives this call. If the others were sent again, nodes would log them twice,
+            // and would have spent their nonces.
+            let delivery = tokio::spawn(async move {
+                let results = replies.into_iter().zip(courier.send(&members).await);
+                results.for_each(|(reply, sent)| _ = reply.send(sent));
+            });
+            let _ = delivery.await;
         }
+    }
+
+    async fn send_one(&self, member: Arc<Member>) -> Sent {
+        if member.bundling.hints.is_none() {
+            return Some(
+                self.alone(member.question.clone(), member.divisor, member.deadline).await,
+            );
+        }
+        self.courier()?.send(&[member]).await.pop()?
+    }
+
+    /// Returns `None` if a newer roster has replaced this call's coordinator.
+    fn courier(&self) -> Option<Courier> {
+        let mut routes = self.client.routes.in_order().into_iter();
+        let route = routes.find(|route| std::ptr::addr_eq(route.transport(), self.transport))?;
+        Some(Courier { client: Arc::clone(&self.owner.0), route, key: self.key.clone() })
     }
 
     async fn alone(
@@ -172,6 +194,37 @@ impl Call<'_> {
     ) -> Result<Round, Fault> {
         let (replies, details) = self.ask(question, divisor, deadline).await?;
         Ok(Round { replies, details, enclosed: None })
+    }
+}
+
+impl Courier {
+    /// Sends requests with one destination, and returns a result for each.
+    async fn send(&self, members: &[Arc<Member>]) -> Vec<Sent> {
+        let Some(deadline) = members.iter().map(|member| member.deadline).min() else {
+            return Vec::new();
+        };
+        let (cluster, committee) = (self.client.cluster(), &self.key.public().committee);
+        let named = self.client.answers.named_sessions(committee);
+        // A node that has replaced a member has no share yet.
+        let in_roster = committee.members().iter().filter(|m| cluster.names(m.index, &m.identity));
+        let bundle = v1::Bundle {
+            statements: self.client.statements.for_request(deadline).await,
+            requests: members.iter().map(|member| member.request()).collect(),
+            card: self.client.answers.card(cluster.fingerprint(), &self.client.identity),
+            sessions: named.iter().map(|(i, (name, _))| (i.get().into(), name.to_vec())).collect(),
+            divisor: Divisor::for_committee(&members[0].question.committee).get(),
+            committee: in_roster.map(|member| member.index.get().into()).collect(),
+            threshold: committee.threshold().get().into(),
+            avoid: avoided(&members[0].question),
+            want: u32::try_from(members[0].question.want).unwrap_or(0),
+        };
+        match self.route.transport().evaluate_bundle(bundle, deadline).await {
+            Ok(Some(response)) => {
+                self.unpack(members, response, &named).into_iter().map(Ok).map(Some).collect()
+            }
+            Ok(None) => members.iter().map(|_| None).collect(),
+            Err(fault) => members.iter().map(|_| Some(Err(fault.clone()))).collect(),
+        }
     }
 }
 

@@ -40,7 +40,7 @@ const BURST: usize = 4096;
 /// The number of calls that an estimate needs. The first ones also pay for connections.
 const MIN_SAMPLES: u64 = 256;
 /// The most times that a call returns to the queue after the cluster has refused it.
-const MAX_REPEATS: usize = 3;
+pub(super) const MAX_REPEATS: usize = 3;
 
 /// The failure of a call that the queue runs.
 pub(crate) trait Failure: From<Error> {
@@ -127,6 +127,11 @@ impl Queue {
     pub(crate) fn behind_admission(self, is_behind: bool) -> Self {
         self.lock().has_seen_calm = is_behind;
         self
+    }
+
+    /// Returns the turns that the distance to the nodes adds.
+    pub(crate) fn turns_for_distance(&self) -> usize {
+        self.lock().window.limit() - NEAR_TURNS
     }
 
     /// Runs `attempt` in its turn. If the cluster refuses a call that has waited for its turn, and the

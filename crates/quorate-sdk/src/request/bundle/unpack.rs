@@ -3,15 +3,12 @@
 //! An answer under a node's common seal belongs to the request whose hash stands beside it there. The
 //! order in which a coordinator lists replies decides nothing.
 
-use super::{Member, Round};
+use super::{Courier, Member, Round};
 use crate::{
     network::api::{bundled_replies, node_index},
-    request::{
-        Call,
-        answers::{
-            Beside, Read, Response,
-            enclosed::{ExpectedBundle, Named},
-        },
+    request::answers::{
+        Beside, Read, Response,
+        enclosed::{ExpectedBundle, Named},
     },
 };
 use quorate_crypto::{
@@ -22,7 +19,7 @@ use quorate_rpc::v1;
 use quorate_types::{Answer, NodeIndex, PartialContext, bundle_answer::AnswerGroup};
 use std::{collections::BTreeSet, sync::Arc};
 
-impl Call<'_> {
+impl Courier {
     /// Returns the replies to each member, in order.
     pub(super) fn unpack(
         &self,
@@ -31,7 +28,7 @@ impl Call<'_> {
         named: &Named,
     ) -> Vec<Round> {
         let expected = ExpectedBundle {
-            fingerprint: self.cluster.fingerprint(),
+            fingerprint: &self.key.public().fingerprint,
             committee: &self.key.public().committee,
             now: (self.client.clock)(),
             named,
