@@ -12,7 +12,7 @@ use quorate_store::TileFolder;
 use quorate_types::{AuditEntry, Event, Format};
 use quorate_witness::{NodeLog, SignedHead};
 use serde_json::Value;
-use std::fs;
+use std::{fs, os::unix::fs::symlink, path::Path};
 
 /// Enough decryptions to fill a bundle, since each takes two entries.
 const USES: usize = 140;
@@ -37,6 +37,7 @@ fn copies_are_trusted_as_far_as_witnessed() {
     assert!(sizes[3].len() == 5 && sizes[2] == sizes[3], "the records cause more: {sizes:?}");
     let archived = operator(&world, "audit archive logs", 0).json();
     let logs = Vec::from_iter(list(&archived["logs"]).map(|log| text(&log["folder"])));
+    check_unfinished_archive(&world, logs[0]);
     world.run("quorate --home client decrypt sought").ok().unwrap();
     world.stop_all();
 
@@ -78,6 +79,22 @@ fn copies_are_trusted_as_far_as_witnessed() {
     bytes[1000] ^= 1;
     fs::write(segment, bytes).unwrap();
     assert_eq!(find(&world, 5, &["node-2"])["result"], "cannot_tell");
+}
+
+/// Tiles without a checkpoint are damage, unless the first checkpoint is still to come.
+fn check_unfinished_archive(world: &World, whole: &str) {
+    let begun = world.path("begun").join(Path::new(whole).file_name().unwrap());
+    fs::create_dir_all(&begun).unwrap();
+    // A link that leads nowhere stops the command at its first tile.
+    symlink(world.path("tiles"), begun.join("tile")).unwrap();
+    operator(world, "audit archive begun", 1);
+    symlink(world.path(whole).join("tile"), world.path("tiles")).unwrap();
+    let warnings = operator(world, "audit find sought --from begun", 0).stderr;
+    assert!(warnings.contains("its first checkpoint has not been written yet"), "{warnings}");
+
+    operator(world, "audit archive begun", 0);
+    fs::remove_file(begun.join("checkpoint")).unwrap();
+    assert!(text(&find(world, 5, &["begun"])["copies"][0]["defect"]).contains("missing"));
 }
 
 /// Writes the ciphertext `sought`, and has nodes 1 to 3 decrypt it.

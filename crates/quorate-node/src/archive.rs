@@ -231,6 +231,7 @@ impl Archiver {
             Self::stage(&outgoing, &self.name)?.publish(&checkpoint, 0)?;
             upload::run(program, arguments, &outgoing, &self.stop)?;
         } else {
+            folder.begin()?;
             self.put(log, folder, Tile::added(old, new))?;
         }
         // After a crash before this, the next round writes the same tiles again.

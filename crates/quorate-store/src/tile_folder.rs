@@ -78,6 +78,28 @@ impl TileFolder {
         Ok(Self { dir: dir.to_owned(), unsynced: [dir.join("..")].into(), _lock: Some(lock) })
     }
 
+    /// Returns whether the folder's first checkpoint is still to come. Until then, its tiles alone
+    /// would look like those of a log that has lost its checkpoint. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        self.dir.join(UNFINISHED).exists() && !self.dir.join(CHECKPOINT).exists()
+    }
+
+    /// Marks a folder that has nothing yet as unfinished, until [`Self::publish`]. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Io`].
+    #[doc(hidden)]
+    pub fn begin(&mut self) -> Result<(), ArchiveError> {
+        if [CHECKPOINT, "tile"].iter().any(|name| self.dir.join(name).exists()) {
+            return Ok(());
+        }
+        self.write(UNFINISHED, &[])?;
+        self.sync()
+    }
+
     /// Returns the head in the folder's checkpoint, if there is one.
     ///
     /// # Errors
@@ -209,6 +231,8 @@ impl TileFolder {
         self.write(CHECKPOINT, checkpoint.to_string().as_bytes())?;
         // The new checkpoint must be durable before the tiles of the old one are removed.
         self.sync()?;
+        // Beside a checkpoint the mark means nothing, and the next round removes it again.
+        let _ = fs::remove_file(self.dir.join(UNFINISHED));
         let size = LogCheckpoint::parse(checkpoint.text()).map_or(0, |new| new.head.size);
         // Readers of older checkpoints fall back on the full tile, so its partial ones can go.
         for partial in Tile::partials(old_size) {
@@ -298,6 +322,7 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> ArchiveError {
 }
 
 const CHECKPOINT: &str = "checkpoint";
+const UNFINISHED: &str = ".unfinished";
 const MISSING: &str = "the file is missing";
 
 /// The bytes of a bundle of the longest entries.

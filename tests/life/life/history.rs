@@ -64,8 +64,7 @@ impl Life {
             return Ok(());
         }
         self.world.note("==== history");
-        // A node that is just beginning its archive has written no checkpoint there yet.
-        self.eventually(|life| life.check_freezes("--from ."))?;
+        self.check_freezes("--from .")?;
         let data = self.data.values().filter(|data| !data.decryptions.is_empty());
         let Some(data) = data.max_by_key(|data| data.decryptions.values().sum::<usize>()) else {
             return Ok(());

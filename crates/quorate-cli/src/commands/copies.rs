@@ -93,6 +93,9 @@ fn archive(cluster: &Cluster, dir: &Path) -> Result<Option<LogSource>, String> {
         VerifierKey::for_node(&cluster.fingerprint().0, node.index.get(), node.identity.as_bytes())
     };
     let folder = TileFolder::open(dir);
+    if folder.is_unfinished() {
+        return Err("its first checkpoint has not been written yet".into());
+    }
     let origin = folder.checkpoint().unwrap_or_default();
     // The directory's name still tells whose checkpoint is missing or garbled.
     let name = |node: &NodeEntry| TileFolder::name(node.index.get(), node.identity.as_bytes());

@@ -52,6 +52,7 @@ impl Archiver {
             return Err(Stalled::OtherHistory(dir));
         }
         let mut folder = TileFolder::lock(&dir)?;
+        folder.begin()?;
         self.put_former(log, &mut folder, Tile::added(first, log.head.size))?;
         folder.publish(&checkpoint(log)?, head.size)?;
         Ok(true)

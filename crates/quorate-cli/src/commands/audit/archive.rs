@@ -133,6 +133,7 @@ async fn extend(logs: &Logs, node: &NodeEntry, log: &ArchivedLog) -> Result<Arch
     let view = logs.state(node.index).await?;
     check_continues(logs, &view, &old, &log.dir).await?;
 
+    folder.begin().map_err(failure)?;
     let mut progress = Progress::new();
     let mut fetched: Vec<Vec<u8>> = Vec::new();
     for tile in Tile::added(old.size, view.head.size) {

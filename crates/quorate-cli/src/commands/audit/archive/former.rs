@@ -48,6 +48,7 @@ pub(super) async fn complete(
     if missing().next().is_none() {
         return Ok(None);
     }
+    folder.begin().map_err(failure)?;
     for tile in missing() {
         let (hashes, entries) = fetch(tile).await?;
         if tile.level == 0 {
