@@ -248,7 +248,7 @@ fn help(error: &Error) -> Option<&'static str> {
     match reason {
         RefusalReason::NotGranted | RefusalReason::GrantExpired => Some(
             "an operator can grant the key at any time: quorate key grant KEY --client NAME (see: \
-             quorate key access KEY)",
+             quorate key access KEY). A new grant may still wait: quorate order waiting",
         ),
         RefusalReason::UnknownClient => Some(
             "keys are used from a client's home, not an operator's. An operator makes a client \

@@ -183,6 +183,13 @@ fn what_a_cluster_lacks_is_told() {
     assert_eq!(schedule(), before);
     assert_eq!(check(&["share", "status"]).0, Some(0));
 
+    // With 2 of 3, no option lets a refresh go on without a node.
+    cluster.stop(3);
+    let status = check(&["share", "status", "demo"]).1;
+    assert!(status.contains("rotations wait for its absent nodes\n"), "{status}");
+    let refused = cluster.operator(&["share", "refresh", "demo", "--allow-absent-once", "1"]);
+    assert!(stderr(&refused).contains("such a ceremony needs every node"), "{refused:?}");
+
     cluster.stop_coordinator();
     for out in [cluster.client(&["decrypt"], &sealed), cluster.operator(&["cluster", "status"])] {
         let told = failed(&out);

@@ -148,8 +148,9 @@ fn message(error: &AdminError) -> String {
         }
         AdminError::HybridSize { .. } => format!("{error} with --threshold"),
         AdminError::Absent { most, t, n } => {
+            let why = if *most == 0 { ": such a ceremony needs every node" } else { "" };
             format!(
-                "--allow-absent is at most {most} for {t} of {n}, and so is --allow-absent-once"
+                "--allow-absent is at most {most} for {t} of {n}, and so is --allow-absent-once{why}"
             )
         }
         // A majority is only suggested, never assumed.

@@ -180,7 +180,8 @@ async fn usable_keys(operator: &Operator, client: PublicKey) -> String {
         return "the keys that `quorate client list` shows".into();
     };
     let grants = clients.iter().filter(|c| c.client == client).flat_map(|c| &c.grants);
-    let keys: Vec<&str> = grants.map(|(key, _)| key.as_str()).collect();
+    // The list can name a key several times.
+    let keys = Vec::from_iter(grants.map(|(key, _)| key.as_str()).collect::<BTreeSet<_>>());
     if keys.is_empty() { "no key".into() } else { keys.join(", ") }
 }
 

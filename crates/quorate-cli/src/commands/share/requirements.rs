@@ -8,7 +8,7 @@ use quorate_client::{
 };
 use quorate_control::viability::{Placement, Requirement, Surroundings, Viability, assess};
 use quorate_quorum::holders::{Holders, Obstacles};
-use quorate_types::{Demands, KeyName, intent::Intent};
+use quorate_types::{Committee, Demands, KeyName, intent::Intent};
 use serde_json::{Value, json};
 
 /// What the nodes offer to all keys.
@@ -97,10 +97,12 @@ pub(super) fn verdict(viability: &Viability) -> Option<String> {
 }
 
 /// States which ceremonies cannot run now.
-pub(super) fn ceremonies(viability: &Viability) -> Option<&'static str> {
+pub(super) fn ceremonies(viability: &Viability, committee: &Committee) -> Option<&'static str> {
+    let needs_all = usize::from(committee.least_q()) == committee.size();
     match (viability.spare_to_move, viability.spare_to_create) {
         _ if viability.is_stranded => Some(STRANDED),
         _ if viability.spare < 0 => None,
+        (..0, _) if needs_all => Some("refreshes and rotations wait for its absent nodes"),
         (..0, _) => Some(
             "refreshes and rotations wait for its absent nodes; see their option --allow-absent-once",
         ),

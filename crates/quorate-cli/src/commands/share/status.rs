@@ -448,7 +448,7 @@ impl Status {
             let serving = crate::io::output::count(self.serving(), "holds", "hold");
             lines.extend(verdict.map(|verdict| format!("{serving} a share; {verdict}")));
         }
-        lines.extend(requirements::ceremonies(&self.viability).map(str::to_owned));
+        lines.extend(requirements::ceremonies(&self.viability, &public.committee).map(Into::into));
         lines.extend(self.wrap_spare().map(|spare| {
             let verdict = match spare {
                 ..0 => "TOO FEW SERVE, so it can be read, but no longer written".into(),
@@ -503,7 +503,7 @@ impl Status {
             }
             [] => String::new(),
             [one] => one.clone(),
-            [first, rest @ ..] => format!("{first}; and {} more", rest.len()),
+            [first, rest @ ..] => format!("{first}; and {} more to note", rest.len()),
         };
         let [last, next] = self.refreshes.cells();
         // The columns are KEY, SERVE, SPARE, NOTE, REFRESHED and NEXT.
