@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import json
 import re
+import ssl
 import time
+from http.client import HTTPSConnection
 
+import pytest
 from cryptography.x509 import load_pem_x509_certificate
 
 from authority import Authority
@@ -84,6 +87,33 @@ def test_mutual_tls_checks_authority_and_name(launch: Launcher) -> None:
     successor.issue("server")
     eventually(lambda: "names" in curl(*request, "--cert", successor.issue("app")))
     assert not curl(*request, "--cert", retired)
+
+
+def test_removed_client_loses_its_open_connection(launch: Launcher) -> None:
+    authority = Authority(launch.path)
+    key, kept, removed = map(authority.issue, ("server", "kept", "removed"))
+    listed = write_secret(launch.path / "listed.pem", kept.read_bytes() + removed.read_bytes())
+    port = free_port()
+    tls = ("--tls-cert", key, "--tls-key", key, "--tls-client-cert", listed)
+    server = launch.gateway("api", "--listen", f"127.0.0.1:{port}", *tls, endpoint=port)
+    connections = {}
+    for client in (kept, removed):
+        context = ssl.create_default_context(cafile=authority.path)
+        context.load_cert_chain(client)
+        connections[client] = HTTPSConnection("127.0.0.1", port, context=context, timeout=60)
+        assert b"names" in list_keys(connections[client])
+
+    write_secret(listed, kept.read_bytes())
+    eventually(lambda: b"names" in list_keys(connections[kept]) and "reloaded" in server.log())
+    assert b"names" in list_keys(connections[kept])
+    with pytest.raises((ConnectionError, ssl.SSLError)):
+        list_keys(connections[removed])
+    eventually(lambda: "no longer admitted" in server.log())
+
+
+def list_keys(connection: HTTPSConnection) -> bytes:
+    connection.request("POST", "/v1/list-keys", b"{}")
+    return connection.getresponse().read()
 
 
 def test_xks_needs_the_name_of_its_client(launch: Launcher, cluster: Cluster) -> None:

@@ -1,5 +1,6 @@
 //! TLS towards callers, with certificates that can be renewed while the gateway runs.
 
+mod admitted;
 mod clients;
 mod expiry;
 mod leaf;
@@ -11,13 +12,14 @@ pub(super) use names::ClientNames;
 
 use super::{SecretFile, StartError, Stream, reload::require_private};
 use crate::timing::HANDSHAKE_TIMEOUT;
+use admitted::Admitted;
 use clients::{Clients, REFUSAL};
 use expiry::ClientWarnings;
 use leaf::Leaf;
 use rustls::{
     RootCertStore, ServerConfig, SupportedProtocolVersion,
     crypto::aws_lc_rs::default_provider,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
     server::{NoClientAuth, danger::ClientCertVerifier},
 };
 use std::{
@@ -32,7 +34,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// The server side of TLS 1.2 and 1.3.
 pub(super) struct Tls {
-    files: SecretFile<Loaded>,
+    files: Arc<SecretFile<Loaded>>,
     client_names: ClientNames,
     client_warnings: ClientWarnings,
 }
@@ -56,7 +58,7 @@ impl Tls {
         // The files are watched together, so a change to any of them reloads all.
         let paths = [cert, key].into_iter().chain(client_ca).chain(client_certs).cloned().collect();
         let client_names = client_names.clone();
-        let files = SecretFile::watch(paths, move || settings.load())?;
+        let files = Arc::new(SecretFile::watch(paths, move || settings.load())?);
         Ok(Self { files, client_names, client_warnings: ClientWarnings::default() })
     }
 
@@ -72,7 +74,8 @@ impl Tls {
     /// Performs the handshake, and returns the stream with the client's name.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Option<String>)> {
         // Each handshake takes the current files. Open connections keep their old certificate.
-        let handshake = TlsAcceptor::from(Arc::clone(&self.files.current().config)).accept(stream);
+        let by = self.files.current();
+        let handshake = TlsAcceptor::from(Arc::clone(&by.config)).accept(stream);
         let handshake = REFUSAL.scope(Cell::new(None), async { handshake.await.map_err(explain) });
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??;
         // The verifier has accepted a name already, but rustls gives it no way to return that.
@@ -81,7 +84,11 @@ impl Tls {
         if let Some(name) = &name {
             self.client_warnings.check(name, chain);
         }
-        Ok((Box::new(stream), name))
+        if chain.is_empty() {
+            return Ok((Box::new(stream), name));
+        }
+        let files = Arc::clone(&self.files);
+        Ok((Box::new(Admitted { stream, files, by, at: UnixTime::now() }), name))
     }
 }
 
@@ -97,6 +104,7 @@ fn explain(error: io::Error) -> io::Error {
 
 struct Loaded {
     config: Arc<ServerConfig>,
+    verifier: Arc<dyn ClientCertVerifier>,
     expiry: Option<OffsetDateTime>,
 }
 
@@ -108,15 +116,16 @@ impl TlsSettings {
             .map_err(|_| unusable(&self.key, "expected an unencrypted private key in PEM"))?;
         let chain = read_certificates(&self.cert)?;
         let expiry = expiry::first_end(&chain);
+        let verifier = self.verifier()?;
         let mut config = ServerConfig::builder_with_provider(default_provider().into())
             .with_protocol_versions(self.versions)
             .map_err(StartError::config)?
-            .with_client_cert_verifier(self.verifier()?)
+            .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(chain, key)
             .map_err(|error| unusable(&self.cert, reasons::own_certificate(&error)))?;
         // Clients of protocols other than HTTP send no ALPN, so this does not affect them.
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Loaded { config: Arc::new(config), expiry })
+        Ok(Loaded { config: Arc::new(config), verifier, expiry })
     }
 
     fn verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, StartError> {
