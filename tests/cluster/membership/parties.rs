@@ -185,7 +185,7 @@ fn what_a_cluster_lacks_is_told() {
 
     // With 2 of 3, no option lets a refresh go on without a node.
     cluster.stop(3);
-    let status = check(&["share", "status", "demo"]).1;
+    let status = ok(&cluster.operator(&["share", "status", "demo"]));
     assert!(status.contains("rotations wait for its absent nodes\n"), "{status}");
     let refused = cluster.operator(&["share", "refresh", "demo", "--allow-absent-once", "1"]);
     assert!(stderr(&refused).contains("such a ceremony needs every node"), "{refused:?}");
