@@ -21,7 +21,7 @@ const USES: usize = 140;
 #[ignore = "ci"]
 fn copies_are_trusted_as_far_as_witnessed() {
     let mut world = World::start([].into()).unwrap();
-    await_nodes(&world);
+    world.await_nodes(5);
     let id = operator(&world, "key create rows --client client", 0).order().unwrap();
     world.quorate("operator-2", &format!("order approve {id} --yes")).ok().unwrap();
     decrypt(&mut world, USES);
@@ -30,7 +30,7 @@ fn copies_are_trusted_as_far_as_witnessed() {
     operator(&world, &format!("freeze key rows --reason {reason} --for 1m"), 0);
     let sizes = [(); 4].map(|()| {
         world.pass(11 * 60);
-        await_nodes(&world);
+        world.await_nodes(5);
         let verified = operator(&world, "audit verify", 0).json();
         Vec::from_iter(list(&verified["logs"]).map(|log| log["size"].as_u64().unwrap()))
     });
@@ -111,7 +111,7 @@ fn decrypt(world: &mut World, times: usize) {
         }
     });
     absent.iter().for_each(|node| world.start_server(node));
-    await_nodes(world);
+    world.await_nodes(5);
 }
 
 /// Rewrites the archive of node 1 without its first request, and signs it with the node's identity.
@@ -143,15 +143,6 @@ fn hide_a_use(world: &World, dir: &str) {
     let config = Config::load(&world.path("node-1")).unwrap();
     let identity = kek::open_identity(&config.identity, &kek::load(&config.kek).unwrap()).unwrap();
     folder.publish(&SignedHead::sign(&log, tree.head(), &identity).note(&log), 0).unwrap();
-}
-
-fn await_nodes(world: &World) {
-    let has_all = (0..60).any(|_| {
-        world.pass(1);
-        let status = world.quorate("operator-1", "cluster status").json();
-        list(&status["nodes"]).filter(|node| node["state"] == "serving").count() == 5
-    });
-    assert!(has_all, "not all nodes serve");
 }
 
 #[track_caller]

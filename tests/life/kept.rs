@@ -1440,6 +1440,12 @@ fn restore_leaves_one_copy_of_its_authors_freeze() {
     passes("authors-part-of-a-freeze");
 }
 
+#[test]
+#[ignore = "long"]
+fn late_nodes_catch_up_before_the_owners_rule_needs_four_peers() {
+    passes("sixth-node-after-an-expiry");
+}
+
 fn passes(name: &str) {
     run::replay(&kept_steps().join(format!("{name}.steps")), 0);
 }

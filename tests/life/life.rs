@@ -149,6 +149,7 @@ impl Life {
     pub(crate) fn step(&mut self, step: Step) -> Result {
         self.check_before(step)?;
         self.steps.push(step);
+        self.catch_up_before(step)?;
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         if before.waiting.is_empty() {

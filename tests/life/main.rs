@@ -11,6 +11,7 @@ mod failure;
 mod generator;
 mod kept;
 mod kinds;
+mod late;
 mod life;
 mod model;
 mod reach;

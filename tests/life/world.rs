@@ -90,6 +90,16 @@ impl World {
         Ok(world)
     }
 
+    /// Lets time pass until so many nodes serve.
+    pub(crate) fn await_nodes(&self, count: usize) {
+        let has_all = (0..60).any(|_| {
+            self.pass(1);
+            let status = self.quorate("operator-1", "cluster status").json();
+            list(&status["nodes"]).filter(|node| node["state"] == "serving").count() == count
+        });
+        assert!(has_all, "not all nodes serve");
+    }
+
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }

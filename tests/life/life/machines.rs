@@ -49,6 +49,17 @@ impl Life {
         Ok(())
     }
 
+    /// Operators let late nodes catch up while three peers are still enough for that.
+    pub(super) fn catch_up_before(&mut self, step: Step) -> Result {
+        for node in self.model.away.iter() {
+            if self.model.strands_late_nodes(step) && self.model.is_possible(Step::Start(node)) {
+                self.start(node)?;
+                self.world.pass(31);
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn give_newcomer_peers(&mut self) -> Result {
         for node in self.model.away.iter() {
             if self.model.may_strand_newcomer() && self.model.is_possible(Step::Start(node)) {

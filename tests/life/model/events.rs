@@ -159,6 +159,17 @@ impl Model {
         needs_four && self.running().count() <= 4
     }
 
+    /// Returns whether the step adds a sixth node under the owner's rule, after which a late node needs
+    /// four peers. What only three have, and has expired, would then never reach another.
+    pub(crate) fn strands_late_nodes(&self, step: Step) -> bool {
+        let grows = || {
+            let mut after = self.clone();
+            after.foresee(step);
+            after.has_owner && after.nodes.count() > 5
+        };
+        self.nodes.count() == 5 && self.late.count() > 1 && grows()
+    }
+
     /// Returns whether fewer nodes run than a key's threshold. What expires then reaches no other node.
     pub(super) fn is_below_a_threshold(&self) -> bool {
         let is_high = |key: &Key| key.versions.iter().any(|version| version.terms().threshold > 3);

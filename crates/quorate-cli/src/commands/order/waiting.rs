@@ -10,10 +10,11 @@ use crate::{
         step::{self, Step},
     },
     render::{self, diff::Row},
+    time::now,
     timing::CHANGES_LOOKUP,
 };
 use clap::Args;
-use quorate_board::Notice;
+use quorate_board::{Notice, cooling::can_give};
 use quorate_client::{
     Error, Operator,
     admin::RosterConsent,
@@ -21,7 +22,7 @@ use quorate_client::{
     observe::{MAX_EXPLAINED, Scope},
 };
 use quorate_control::snapshot::Part;
-use quorate_types::{Cluster, Hash};
+use quorate_types::{Cluster, Hash, Millis};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::timeout;
@@ -166,6 +167,16 @@ pub(crate) async fn explain(
     ids.into_iter().map(|id| (id, rows.next().unwrap_or_else(|| unknown(id)))).collect()
 }
 
+/// Returns whether the nodes at which it waits may have got it after its expiry. They count no wait
+/// then, and state the whole wait as long as too few peers vouch for it.
+fn may_lack_peers(order: &Waiting, now: Millis) -> bool {
+    let mut postings = order.posting.iter().filter(|posting| can_give(posting.notice()));
+    order.due_at.is_some() && postings.any(|posting| posting.posting().expires_at < now)
+}
+
+const LACKS_PEERS: &str = "  if this date keeps moving, too few nodes vouch for it: start those that are \
+                           offline, or order it again";
+
 const fn word(stage: CoolingStage) -> &'static str {
     match stage {
         CoolingStage::Waits(_) => "waits",
@@ -181,6 +192,7 @@ impl Render for List {
         let mut lines = Vec::new();
         for order in &self.state.orders {
             lines.push(order.line());
+            lines.extend(may_lack_peers(order, now()).then(|| LACKS_PEERS.into()));
             lines.extend(self.content(order).into_iter().map(|line| format!("  {line}")));
             let at = |node| order.stages.get(node).map_or("unknown", |stage| word(*stage));
             let nodes: Vec<_> =
