@@ -4,13 +4,15 @@
 
 use crate::world::World;
 
+const GIVE: &str = "mandate give shop/ --client client --quota 20 --committee 1,2,3 --threshold 2";
+
 #[test]
 #[ignore = "ci"]
 fn list_says_why_an_expired_mandate_waits() {
     let mut world = World::start([].into()).unwrap();
     world.await_nodes(5);
     ["node-4", "node-5"].iter().for_each(|node| world.stop_server(node));
-    order(&world, "mandate give shop/ --client client --quota 20 --committee 1,2,3 --threshold 2");
+    order(&world, GIVE);
     world.pass(40 * 86_400);
     world.await_nodes(3);
 
@@ -20,7 +22,8 @@ fn list_says_why_an_expired_mandate_waits() {
     let listed = await_list(&world, "(a mandate) waits");
     assert!(listed.contains("if this date keeps moving"), "{listed}");
 
-    order(&world, "mandate renew shop/");
+    order(&world, "mandate end shop/");
+    order(&world, GIVE);
     await_list(&world, "nothing waits");
 }
 

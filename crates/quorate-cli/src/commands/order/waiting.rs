@@ -175,7 +175,7 @@ fn may_lack_peers(order: &Waiting, now: Millis) -> bool {
 }
 
 const LACKS_PEERS: &str = "  if this date keeps moving, too few nodes vouch for it: start those that are \
-                           offline, or order it again";
+                           offline, or order it again. A mandate must be ended first";
 
 const fn word(stage: CoolingStage) -> &'static str {
     match stage {
