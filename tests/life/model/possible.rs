@@ -197,9 +197,19 @@ impl Model {
             && self.keeps_owner_rule(decision)
             && !self.awaits(decision)
             && !outgrows_drain
+            && !matches!(decision, Drain(from, _) if self.will_gain_key(from))
             && !self.may_wait_for_overdue(decision)
             && !self.crosses_renewal(decision)
             && (may_contest || self.rivals(decision).is_empty() || self.overtakes(decision))
+    }
+
+    /// Returns whether a waiting move brings the node a key, for which a drain would have no order.
+    fn will_gain_key(&self, node: Node) -> bool {
+        self.waiting.iter().any(|waiting| match waiting.decision {
+            Move(name, to) => to.nodes.has(node) && self.held_by(node).all(|held| held != name),
+            Drain(_, to) => to == node,
+            _ => false,
+        })
     }
 
     /// Returns whether a decision creates a version at once, if its order allows one absence.
