@@ -203,10 +203,11 @@ impl Model {
             && (may_contest || self.rivals(decision).is_empty() || self.overtakes(decision))
     }
 
-    /// Returns whether a waiting move brings the node a key, for which a drain would have no order.
+    /// Returns whether a waiting order brings the node a key, for which a drain would have no order.
     fn will_gain_key(&self, node: Node) -> bool {
         self.waiting.iter().any(|waiting| match waiting.decision {
             Move(name, to) => to.nodes.has(node) && self.held_by(node).all(|held| held != name),
+            Create(.., to) | Import(.., to) => to.nodes.has(node),
             Drain(_, to) => to == node,
             _ => false,
         })
