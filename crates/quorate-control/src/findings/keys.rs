@@ -1,6 +1,6 @@
 //! Whether each key can be used, and can take further orders.
 
-use super::{MONTH, about_keys, codes, erasures, known, node_name, nodes, some_names};
+use super::{MONTH, about_keys, codes, erasures, known, node_name, nodes, renewals, some_names};
 use crate::{
     diagnostic::{Diagnostic, Field, Severity},
     diff::can_be_met,
@@ -241,8 +241,8 @@ pub(super) fn concentrated(snapshot: &Snapshot) -> Option<Diagnostic> {
 
 /// Names the shares that each serving node lacks, with the repair that supplies them.
 pub(super) fn repairs(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
-    // A renewal supplies its node's shares, and has a finding of its own.
-    if snapshot.health.renewals.as_ref().is_ok_and(|renewals| !renewals.open.is_empty()) {
+    // A renewal supplies its node's shares.
+    if renewals::is_under_way(snapshot) {
         return Vec::new();
     }
     let nodes = known(&snapshot.health.nodes);

@@ -25,6 +25,13 @@ pub(super) fn unfinished(renewals: &Renewals) -> Vec<Diagnostic> {
     found
 }
 
+/// Returns whether a renewal has a warning, which stands for the faults that it will mend. One that only
+/// lacks reports has a notice, and must hide nothing.
+pub(super) fn is_under_way(snapshot: &Snapshot) -> bool {
+    let mut open = snapshot.health.renewals.iter().flat_map(|renewals| &renewals.open);
+    open.any(|renewal| !renewal.is_unconfirmed)
+}
+
 /// Leaves one way on while a node that does not answer is being renewed or replaced.
 pub(super) fn align_advice(found: &mut [Diagnostic], snapshot: &Snapshot) {
     let health = &snapshot.health;

@@ -1,6 +1,6 @@
 //! Whether each key version has the terms that operators have ordered, and what those terms allow.
 
-use super::{about_keys, codes};
+use super::{about_keys, codes, renewals};
 use crate::{
     diagnostic::{Advice, Diagnostic, Field},
     snapshot::{
@@ -13,9 +13,8 @@ use quorate_types::{KeyName, KeyVersion};
 /// Reports the reshares that nodes have applied and that have made no epoch, each with the command
 /// that finishes it.
 pub(super) fn unfinished(snapshot: &Snapshot, keys: &[KeyHealth]) -> Vec<Diagnostic> {
-    // A renewal finishes these reshares, and has a warning of its own, unless it only lacks reports.
-    let mut renewals = snapshot.health.renewals.iter().flat_map(|renewals| &renewals.open);
-    if renewals.any(|renewal| !renewal.is_unconfirmed) {
+    // A renewal finishes these reshares.
+    if renewals::is_under_way(snapshot) {
         return Vec::new();
     }
     let mut open = versions(snapshot, keys).filter(|(key, version, _)| key.is_unfinished(version));

@@ -339,6 +339,18 @@ fn open_renewal_has_one_way_on() {
 }
 
 #[test]
+fn unconfirmed_renewal_hides_no_missing_share() {
+    for is_unconfirmed in [false, true] {
+        let (s, name) = (&mut healthy(), world::empty().roster.nodes[0].name.clone());
+        let (unmoved, lacking) = (None, String::new());
+        let open = OpenRenewal { name, since: NOW, is_unconfirmed, unmoved, lacking };
+        s.health.renewals.as_mut().unwrap().open.push(open);
+        lose_shares(s, &[4]);
+        assert_eq!(about(s, "keys").contains("share_missing"), is_unconfirmed);
+    }
+}
+
+#[test]
 fn renewal_stops_where_a_key_could_not_follow() {
     let of_first = |s: &Snapshot, canaries: &[u16], needs_spare_canary| {
         let (canaries, without_spare) = (canaries.iter().copied().map(node).collect(), [].into());
