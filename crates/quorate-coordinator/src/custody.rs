@@ -5,6 +5,7 @@ mod repairs;
 pub(crate) mod share_proofs;
 
 use crate::{metrics::Metrics, nodes::Nodes, schedule::Schedules};
+use quorate_quorum::repeat::if_unprocessed;
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{SharesRequest, shares_client::SharesClient},
@@ -38,9 +39,12 @@ impl CustodyWatch {
         let channel = self.nodes.pool.channel(node);
         let channel =
             channel.ok_or_else(|| Fault::invalid("the roster has no node with this index"))?;
-        let mut client = bounded!(SharesClient::new(channel), MAX_REQUEST_BYTES);
-        let request = deadline.request(SharesRequest { node: node.get().into(), query })?;
-        let call = async move { Ok(client.ask(request).await?.into_inner().report) };
+        let request = SharesRequest { node: node.get().into(), query };
+        let call = if_unprocessed(move || {
+            let mut client = bounded!(SharesClient::new(channel.clone()), MAX_REQUEST_BYTES);
+            let request = deadline.request(request.clone());
+            async move { Ok(client.ask(request?).await?.into_inner().report) }
+        });
         self.nodes.pool.unless_silent(node, deadline, call).await
     }
 }

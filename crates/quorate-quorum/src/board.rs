@@ -1,6 +1,6 @@
 //! Carries the calls about the board to nodes, and reads a section from all of them.
 
-use crate::Pool;
+use crate::{Pool, repeat::if_unprocessed};
 use futures_util::{FutureExt, StreamExt, future::join_all, stream::FuturesUnordered};
 use quorate_board::{
     Held, Sheet, VerifiedPosting,
@@ -88,7 +88,8 @@ impl Pool {
         let unknown = || Fault::invalid(format!("the roster here has no node {node}"));
         let channel = self.channel(node).ok_or_else(unknown)?;
         let request = BoardRequest { node: 0, call: bytes };
-        self.unless_silent(node, deadline, call(channel, request, deadline)).await
+        let call = if_unprocessed(move || call(channel.clone(), request.clone(), deadline));
+        self.unless_silent(node, deadline, call).await
     }
 }
 

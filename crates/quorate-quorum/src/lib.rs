@@ -43,6 +43,9 @@ pub mod recovery;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod renewal;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod repeat;
 pub mod share_audit;
 mod timing;
 

@@ -1,6 +1,6 @@
 //! Carries a client's question about what has changed to one node.
 
-use crate::Pool;
+use crate::{Pool, repeat::if_unprocessed};
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{NewsRequest, NewsResponse, news_client::NewsClient},
@@ -50,6 +50,7 @@ impl Pool {
             return Err(Fault::unavailable("no answer in time"));
         }
         let request = NewsRequest { node: 0, question };
-        answer(self.unless_silent(node, deadline, ask(channel, request, deadline)).await?)
+        let call = if_unprocessed(move || ask(channel.clone(), request.clone(), deadline));
+        answer(self.unless_silent(node, deadline, call).await?)
     }
 }

@@ -247,6 +247,7 @@ impl Pool {
                     Finished::Failed => if let Some(link) = waiting.pop_front() {
                         round.start(link, &call);
                     },
+                    Finished::Unprocessed(link) => round.start(link, &call),
                     Finished::TimeIsUp => break,
                 },
                 () = sleep_until(hedge), if may_hedge => {
@@ -344,6 +345,8 @@ fn late() -> Fault {
 enum Finished {
     Answered,
     Failed,
+    /// The peer has not processed its first call, and [gets another](crate::repeat).
+    Unprocessed(Arc<Link>),
     TimeIsUp,
 }
 
@@ -356,6 +359,8 @@ struct Round {
     asked: BTreeMap<NodeIndex, (Arc<Link>, Instant)>,
     /// The nodes that were asked because others were overdue.
     hedges: Vec<NodeIndex>,
+    /// The nodes that are asked for the second time.
+    repeated: Vec<NodeIndex>,
     answers: Vec<(NodeIndex, Answer)>,
     failures: Vec<(NodeIndex, Fault)>,
 }
@@ -368,6 +373,7 @@ impl Round {
             calls: JoinSet::new(),
             asked: BTreeMap::new(),
             hedges: Vec::new(),
+            repeated: Vec::new(),
             answers: Vec::new(),
             failures: Vec::new(),
         }
@@ -432,6 +438,10 @@ impl Round {
                 }
                 self.answers.push((index, answer));
                 Finished::Answered
+            }
+            Err(fault) if fault.is_unprocessed() && !self.repeated.contains(&index) => {
+                self.repeated.push(index);
+                Finished::Unprocessed(link)
             }
             Err(fault) => {
                 self.note(&link, |h| match fault.kind {

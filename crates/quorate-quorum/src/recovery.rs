@@ -1,6 +1,6 @@
 //! Carries the calls about backups and recoveries to nodes, and reads the nodes' papers.
 
-use crate::Pool;
+use crate::{Pool, repeat::if_unprocessed};
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use quorate_recovery::{Call, MAX_FETCHED, Paper, Papers, Register, Reply, VerifiedDecree};
 use quorate_rpc::{
@@ -49,7 +49,8 @@ impl Pool {
         let unknown = || Fault::invalid(format!("the roster here has no node {node}"));
         let channel = self.channel(node).ok_or_else(unknown)?;
         let request = RecoveryRequest { node: 0, call: bytes };
-        self.unless_silent(node, deadline, call(channel, request, deadline)).await
+        let call = if_unprocessed(move || call(channel.clone(), request.clone(), deadline));
+        self.unless_silent(node, deadline, call).await
     }
 }
 

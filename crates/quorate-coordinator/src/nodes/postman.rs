@@ -8,6 +8,7 @@ use crate::timing;
 use prost::Message;
 use quorate_ceremony::StepKind;
 use quorate_host::sync::lock;
+use quorate_quorum::repeat::if_unprocessed;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, bounded,
     v1::{
@@ -314,7 +315,8 @@ async fn deliver_one(channel: Channel, errand: Errand, batch: Vec<Letter>) {
         batch.into_iter().map(|l| (l.item, (l.deadline, l.answer))).unzip();
     // Each sender enforces its own deadline, so the call may last until the latest.
     let Some(deadline) = waiting.iter().map(|(deadline, _)| *deadline).max() else { return };
-    let answers = match call(channel, errand, items, deadline).await {
+    let call = if_unprocessed(|| call(channel.clone(), errand, items.clone(), deadline));
+    let answers = match call.await {
         Ok(response) => response.results,
         Err(fault) => {
             for (_, answer) in waiting {

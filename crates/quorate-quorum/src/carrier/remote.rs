@@ -1,7 +1,10 @@
 //! The carrier's calls over the channels of a pool.
 
 use super::{SignerLink, carry};
-use crate::pool::{Outcome, Pool};
+use crate::{
+    pool::{Outcome, Pool},
+    repeat::if_unprocessed,
+};
 use quorate_host::sync::lock;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_CEREMONY_BYTES, bounded,
@@ -70,10 +73,13 @@ impl SignerLink for Remote {
         request: NodeEvaluateRequest,
         deadline: Deadline,
     ) -> Result<RoundsResponse, Fault> {
-        let (mut client, loss) = (self.client()?, lock(&self.loss).take());
+        let loss = lock(&self.loss).take();
+        let begin = if_unprocessed(|| async {
+            Ok(self.client()?.begin(deadline.request(request.clone())?).await?.into_inner())
+        });
         tokio::select! {
             biased;
-            begun = client.begin(deadline.request(request)?) => Ok(begun?.into_inner()),
+            begun = begin => begun,
             Some(fault) = async { Some(loss?.await) } => Err(fault),
         }
     }
@@ -83,10 +89,16 @@ impl SignerLink for Remote {
         request: AdvanceRequest,
         deadline: Deadline,
     ) -> Result<RoundsResponse, Fault> {
-        Ok(self.client()?.advance(deadline.request(request)?).await?.into_inner())
+        let advance = || async {
+            Ok(self.client()?.advance(deadline.request(request.clone())?).await?.into_inner())
+        };
+        if_unprocessed(advance).await
     }
 
     async fn close(&self, request: CloseRequest, deadline: Deadline) -> Result<NodeAnswer, Fault> {
-        Ok(self.client()?.close(deadline.request(request)?).await?.into_inner())
+        let close = || async {
+            Ok(self.client()?.close(deadline.request(request.clone())?).await?.into_inner())
+        };
+        if_unprocessed(close).await
     }
 }

@@ -61,6 +61,7 @@ impl Pool {
                 Some(Finished::Answered | Finished::Failed) => {
                     outcome.extend(restore(round.take()));
                 }
+                Some(Finished::Unprocessed(link)) => round.start(link, &call),
                 Some(Finished::TimeIsUp) => break,
                 None => {
                     outcome.failures.extend(round.asked.keys().map(|node| (*node, super::late())));
