@@ -98,7 +98,11 @@ fn renew(cluster: &Cluster, node: u16) {
     run(cluster, "operator-2", &line);
     eventually("the former identity is erased", || {
         run(cluster, "operator-1", "cluster renew --yes --accept-no-spare");
-        crate::membership::renewal::administer(cluster, node, "erase-former").status.success()
+        // Before the switch there is nothing to erase, which is a success too.
+        !cluster.home(&format!("node-{node}/next")).exists()
+            && crate::membership::renewal::administer(cluster, node, "erase-former")
+                .status
+                .success()
     });
 }
 
