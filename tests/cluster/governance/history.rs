@@ -48,11 +48,12 @@ fn daily_commands_read_no_orders_of_other_keys() {
 
     // Each reads the one or two orders about clients, or the newest order of the one group.
     let add = format!("client add app {}", public(1));
-    for (line, expected) in [
+    let expected = [
         // The check before signing reads the one client again.
         (add.as_str(), 1 + 1),
         ("key create demo", 2),
-        ("key rotate demo", 2),
+        // The check before signing reads the order that has created this key.
+        ("key rotate demo", 2 + 1),
         ("group add web app", 2),
         ("group add web client", 2),
         ("group remove web client", 0),
@@ -64,9 +65,8 @@ fn daily_commands_read_no_orders_of_other_keys() {
         ("client revoke app", 2 + 2 + 1),
         ("order list --last 1", 1 + 2),
         ("order list --key k0000007", 2 + 2),
-    ] {
-        assert_eq!(orders_read(&cluster, line), expected, "{line}");
-    }
+    ];
+    assert_eq!(expected.map(|(line, _)| (line, orders_read(&cluster, line))), expected);
 
     let orders = ask(&cluster, "order list");
     let hashes = orders.as_array().unwrap().iter().map(|order| order["hash"].as_str().unwrap());
