@@ -13,7 +13,13 @@ use tempfile::TempDir;
 
 fn quorate(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(args).env_remove("QUORATE_HOME").stdin(Stdio::null()).output().unwrap()
+    command
+        .args(args)
+        .env("HOME", env!("CARGO_TARGET_TMPDIR"))
+        .env_remove("QUORATE_HOME")
+        .stdin(Stdio::null())
+        .output()
+        .unwrap()
 }
 
 fn ok(out: &Output) -> String {

@@ -9,7 +9,7 @@ use std::{
 
 fn quorate(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(args).env_remove("QUORATE_HOME");
+    command.args(args).env("HOME", env!("CARGO_TARGET_TMPDIR")).env_remove("QUORATE_HOME");
     command
 }
 

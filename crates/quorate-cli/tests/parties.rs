@@ -10,7 +10,11 @@ use std::{
 
 fn quorate(home: Option<&Path>, args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(args).env_remove("QUORATE_HOME").stdin(Stdio::null());
+    command
+        .args(args)
+        .env("HOME", env!("CARGO_TARGET_TMPDIR"))
+        .env_remove("QUORATE_HOME")
+        .stdin(Stdio::null());
     command.args(home.iter().flat_map(|home| [Path::new("--home"), home]));
     command.output().expect("the program runs")
 }

@@ -7,7 +7,12 @@ use std::{
 
 fn quorate(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(args).env_remove("QUORATE_HOME").output().expect("the program runs")
+    command
+        .args(args)
+        .env("HOME", env!("CARGO_TARGET_TMPDIR"))
+        .env_remove("QUORATE_HOME")
+        .output()
+        .expect("the program runs")
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -212,7 +212,11 @@ fn statement_verifies_only_unchanged(cluster: &Cluster) {
 fn verify(file: &Path, fingerprint: &str) -> Output {
     let mut command = Command::new(binary("quorate"));
     command.args(["--output=json", "who-owns", "--fingerprint", fingerprint, "--verify"]).arg(file);
-    command.env_remove("QUORATE_HOME").output().expect("the program runs")
+    command
+        .env("HOME", env!("CARGO_TARGET_TMPDIR"))
+        .env_remove("QUORATE_HOME")
+        .output()
+        .expect("the program runs")
 }
 
 /// Auditors keep statements for years. A page with other wording needs a new version of the format.

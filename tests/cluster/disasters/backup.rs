@@ -29,7 +29,10 @@ impl Desk {
     /// Runs a command line in the folder, without a home.
     fn offline(&self, line: &str) -> Output {
         let mut command = Command::new(binary("quorate"));
-        command.env_remove("QUORATE_HOME").current_dir(self.0.path());
+        command
+            .env("HOME", env!("CARGO_TARGET_TMPDIR"))
+            .env_remove("QUORATE_HOME")
+            .current_dir(self.0.path());
         command.args(line.split(' ')).output().unwrap()
     }
 

@@ -171,7 +171,10 @@ fn verdicts(report: &Value) -> Vec<&str> {
 /// Runs a command line beside the homes, without one.
 fn offline(cluster: &Cluster, line: &str) -> Output {
     let mut command = Command::new(binary("quorate"));
-    command.env_remove("QUORATE_HOME").current_dir(cluster.home(""));
+    command
+        .env("HOME", env!("CARGO_TARGET_TMPDIR"))
+        .env_remove("QUORATE_HOME")
+        .current_dir(cluster.home(""));
     command.args(line.split(' ')).output().unwrap()
 }
 

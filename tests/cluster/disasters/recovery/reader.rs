@@ -131,7 +131,7 @@ impl<'a> Reader<'a> {
         let mut shell = self.cluster.command(&party.home(), "sh");
         shell.args(["-uc", command]).current_dir(desk(self.cluster)).stdin(Stdio::null());
         shell.env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()));
-        shell.envs(&self.variables).env_remove("QUORATE_HOME");
+        shell.envs(&self.variables).env("HOME", desk(self.cluster)).env_remove("QUORATE_HOME");
         if let Party::Operator(home) = party {
             shell.env("QUORATE_HOME", self.cluster.home(home));
         }
@@ -143,6 +143,7 @@ impl<'a> Reader<'a> {
         match party {
             Party::Operator(name) => {
                 let option = format!("--name {name}");
+                let command = command.replace("~/.quorate", &home);
                 command.replace("--name alice", &option).replace("--name bob", &option)
             }
             Party::Custodian(name) => command.replace("carol", name),
