@@ -191,7 +191,7 @@ fn schedule_refreshes_until_an_order_ends_it() {
     }
     ok(&cluster.operator(&["share", "refresh", "demo", "--end-schedule"]));
     let text = ok(&cluster.operator(&["share", "status", "demo"]));
-    assert!(!text.contains("scheduled"), "{text}");
+    assert!(text.contains("next: not scheduled") && !text.contains("scheduled:"), "{text}");
 }
 
 fn epoch_of(cluster: &Cluster) -> u64 {

@@ -102,7 +102,8 @@ fn schedule_covers_every_version_under_later_rosters() {
     let all = ok(&cluster.operator(&["share", "refresh", "--all", "--end-schedule"]));
     assert!(all.contains("schedules that this ends: 1; to give them again:"), "{all}");
     let text = ok(&cluster.operator(&["share", "status", "demo"]));
-    assert!(!text.contains("schedule"), "{text}");
+    let mentions = ["schedule", "next: not scheduled"].map(|part| text.matches(part).count());
+    assert_eq!(mentions, [3, 3], "{text}");
 
     // With several signers each version has a file, and the newest version has the named one.
     let file = cluster.home("demo.order");
