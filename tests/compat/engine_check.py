@@ -18,8 +18,8 @@ construct = quorate.Client.__init__
 @functools.wraps(construct)
 def counting(client, *arguments, **options):
     construct(client, *arguments, **options)
-    # Since 0.1.2 a test may force the other engine for itself.
-    assert client.engine == os.environ["QUORATE_ENGINE"]
+    # Since 0.1.2 a test may force the other engine for itself, and since 0.1.3 none.
+    assert client.engine == os.environ.get("QUORATE_ENGINE", client.engine)
     engines[client.engine] += 1
 
 
