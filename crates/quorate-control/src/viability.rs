@@ -1,8 +1,8 @@
 //! Whether a key version can be used, succeeded and moved, under all its requirements.
 //!
 //! Enough shares are only one requirement. A 4-of-5 key with five shares is unusable if it requires
-//! canaries and three nodes have one. Reviews, `share status` and `doctor` all ask [`assess`], so that
-//! none of them counts shares alone.
+//! canaries and three nodes have one. Reviews, `share status` and `doctor` all ask
+//! [`assess`](crate::viability::assess), so that none of them counts shares alone.
 
 mod effects;
 

@@ -2,7 +2,7 @@
 //!
 //! A write blocks while its reader stalls, as a container's log driver may. So only a thread of its
 //! own writes, and a full queue drops its oldest lines: the newest say why a process has ended.
-//! Until [`start`], and in programs that never call it, lines are written directly.
+//! Until [`start`](crate::log_queue::start), and in programs that never call it, lines are written directly.
 
 use crate::sync::lock;
 use std::{
