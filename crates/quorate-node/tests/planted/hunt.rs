@@ -8,12 +8,11 @@ use crate::planted::{Bug, plant};
 fn every_planted_bug_is_found() {
     const WITHIN: u64 = 120;
     /// Seeds that have found a bug before. Trying them first only saves time.
-    const FOUND_BY: [(Bug, u64); 9] = [
+    const FOUND_BY: [(Bug, u64); 8] = [
         (Bug::NoReplayCache, 2),
         (Bug::ReplayEvicts, 2),
         (Bug::ReplayForgotten, 2),
         (Bug::NoFence, 16),
-        (Bug::LateAccepted, 109),
         (Bug::AnswerBeforeFlush, 3),
         (Bug::NonceTwice, 2),
         (Bug::MixEpochs, 24),

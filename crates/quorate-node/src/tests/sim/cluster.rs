@@ -5,7 +5,7 @@ use super::{
     cosigning::Carrier,
     disk::{Cut, Disk},
     door::{Door, Seen},
-    ledger::{Ledger, digest},
+    ledger::{Ledger, check_lifetime, digest},
     story::Story,
     uses::{Done, Use},
 };
@@ -475,6 +475,7 @@ impl Sim {
                 sealed.iter().for_each(|bytes| self.say(bytes));
                 self.check()?;
                 self.ledger.answered(to, key, &incoming.head, &epochs)?;
+                check_lifetime(to, &ask.head, self.world.clock.now().wall)?;
                 self.send(Message::Answer { from: to, of, sealed });
             }
             Ok(Reply::Refused(_, bytes) | Reply::Unmet(_, bytes, _)) => {

@@ -1,11 +1,13 @@
 //! The answers and audit entries of nodes, and the invariants over them.
 
 use super::{Broken, disk::Disk};
+use crate::tests::fixture::LIMITS;
 use quorate_ceremony::StepKind;
 use quorate_types::*;
 use std::{
     collections::{BTreeMap, HashMap},
     hash::{DefaultHasher, Hash as _, Hasher},
+    time::Duration,
 };
 
 #[derive(Default)]
@@ -95,6 +97,16 @@ impl Ledger {
         }
         Ok(())
     }
+}
+
+/// Checks that a request which a node has answered had not expired by that node's clock.
+pub(crate) fn check_lifetime(node: usize, head: &RequestHead, now: Millis) -> Result<(), Broken> {
+    let late = Duration::from_millis(now.0.saturating_sub(head.expires_at().0));
+    if late > LIMITS.window {
+        let how = format!("node {node} answers a request {late:?} after its expiry");
+        return Err(Broken { rule: "lifetime", how });
+    }
+    Ok(())
 }
 
 pub(crate) fn digest(bytes: &[u8]) -> u64 {
