@@ -1,6 +1,6 @@
 //! Proofs of shares, canaries, legal processes and custody statements, through the real programs.
 
-use quorate_tests::{Cluster, binary, json, ok, reserved_address, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, ok, reserved_address, stderr};
 use serde_json::Value;
 use std::{
     fs,
@@ -153,6 +153,50 @@ fn canaries_and_legal_processes_reach_the_auditor() {
         assert_has(&report, "2 of 3 nodes use it together");
         assert_has(&report, "are unknown");
     }
+}
+
+#[test]
+#[ignore = "ci"]
+fn node_that_misses_a_second_appointment_for_good_asks_for_a_third() {
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    let appoint = format!("canary appoint 1 {}", keygen(&cluster, "ada"));
+    ok(&operator(&cluster, &appoint));
+    cluster.kill(1);
+    ok(&operator(&cluster, &appoint));
+    let sign = |cluster: &Cluster| {
+        let signed = run(cluster, "ada", "canary sign 1 --yes");
+        ok(&signed);
+        stderr(&signed).contains("quorate canary appoint 1")
+    };
+    assert!(!sign(&cluster), "a coordinator can still bring the appointment");
+
+    // The appointment's signer leaves before a coordinator reaches node 1.
+    cluster.stop_coordinator_hard();
+    cluster.start_node(1);
+    let await_nodes = |cluster: &Cluster, home: &str, route: &str| {
+        eventually("all nodes serve", || {
+            let out = run(cluster, home, &format!("{route}--output=json cluster status"));
+            serde_json::from_slice::<Value>(&out.stdout).is_ok_and(|status| status["serving"] == 3)
+        });
+    };
+    await_nodes(&cluster, "operator-1", "--direct ");
+    let mut keygen = Command::new(binary("quorate"));
+    keygen.args(["operator", "keygen", "--name", "new", "--dir"]).arg(cluster.home("new"));
+    keygen.arg("--roster").arg(cluster.home("client/roster.json"));
+    ok(&keygen.output().expect("the program runs"));
+    let card = cluster.home("new/operator.card");
+    let replace = format!("--direct cluster operator replace operator-1 {} --yes", card.display());
+    ok(&operator(&cluster, &replace));
+    cluster.give_roster("new");
+    cluster.start_coordinator();
+    await_nodes(&cluster, "new", "");
+
+    let state = || json(&run(&cluster, "new", "--output=json canary list"))[0]["state"].clone();
+    assert!(sign(&cluster), "the signature does not reach node 1");
+    assert_eq!(state(), "unappointed");
+    ok(&run(&cluster, "new", &appoint));
+    assert!(!sign(&cluster));
+    assert_eq!(state(), "valid");
 }
 
 fn narrow_grant_reports_its_gap(cluster: &Cluster) {

@@ -219,6 +219,17 @@ async fn publish(client: &Client, canary: &Canary) -> Result<CanaryReport, Failu
     let holders = client.publish_canary(canary).await?;
     let cluster = client.cluster();
     let canary = Box::new(canary.verify(&cluster).map_err(Failure::verification)?);
+    let node = canary.appointment().node;
+    // No coordinator can bring a node an appointment whose signers have left.
+    if !holders.contains(&node)
+        && canary.canary().check_approval(cluster.fingerprint(), cluster.roster()).is_err()
+    {
+        eprintln!(
+            "warning: {} has not stored its own canary. If it has missed the appointment, \
+             operators must repeat that: quorate canary appoint {node} NAME=KEY",
+            render::node(cluster.roster(), node)
+        );
+    }
     Ok(CanaryReport::Published { cluster, canary, holders: holders.into_iter().collect() })
 }
 

@@ -121,10 +121,11 @@ impl Canaries {
     pub fn state(&self, node: NodeIndex, now: Millis) -> CanaryState {
         let newest = self.get(node).map(|canary| canary.state(now));
         let state = match self.stranded.get(&node) {
-            // The node acts on what it has, whatever its peers show.
-            Some(own) if newest.is_some_and(CanaryState::holds) => {
-                own.as_ref().map(|c| c.state(now))
-            }
+            // The node acts on what it has, whatever its peers show. No further signature would
+            // reach it, so one that waits for a signature lacks an appointment instead.
+            Some(own) if newest.is_some_and(CanaryState::holds) => (own.as_ref())
+                .map(|own| own.state(now))
+                .filter(|state| !matches!(state, CanaryState::Unsigned | CanaryState::Lapsed)),
             _ => newest,
         };
         match state {
