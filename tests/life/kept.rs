@@ -1446,6 +1446,12 @@ fn late_nodes_catch_up_before_the_owners_rule_needs_four_peers() {
     passes("sixth-node-after-an-expiry");
 }
 
+#[test]
+#[ignore = "long"]
+fn signers_of_a_recovery_agree_on_a_withdrawn_freeze() {
+    passes("withdrawn-freeze-in-a-backup");
+}
+
 fn passes(name: &str) {
     run::replay(&kept_steps().join(format!("{name}.steps")), 0);
 }

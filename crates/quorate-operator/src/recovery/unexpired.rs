@@ -46,7 +46,9 @@ impl Unexpired {
         acting.retain(|posting| self.0.iter().any(|own| own.hash() == posting.hash()));
         let mut open = Vec::new();
         for posting in acting {
-            if operator.post(posting.signed()).await?.holders.len() < blocking(operator, recovery) {
+            // A copy in this home would be a source that the other signers lack.
+            let posted = operator.pass_on(posting.signed()).await?;
+            if posted.holders.len() < blocking(operator, recovery) {
                 open.push(posting.hash());
             }
         }

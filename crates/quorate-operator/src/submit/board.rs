@@ -49,9 +49,14 @@ impl Operator {
     /// Fails if the posting is invalid, or no node takes it.
     #[doc(hidden)]
     pub async fn post(&self, signed: &SignedPosting) -> Result<Posted, Error> {
-        let pool = Pool::from_roster(self.cluster().roster(), self.identity())?;
-        let posted = self.client().post_beside(signed, Some(&pool)).await?;
+        let posted = self.pass_on(signed).await?;
         self.keep_posted(&posted).await;
         Ok(posted)
+    }
+
+    /// Sends a posting as [`Self::post`] does, but keeps no copy in the home.
+    pub(crate) async fn pass_on(&self, signed: &SignedPosting) -> Result<Posted, Error> {
+        let pool = Pool::from_roster(self.cluster().roster(), self.identity())?;
+        self.client().post_beside(signed, Some(&pool)).await
     }
 }
