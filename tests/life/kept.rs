@@ -1452,6 +1452,12 @@ fn signers_of_a_recovery_agree_on_a_withdrawn_freeze() {
     passes("withdrawn-freeze-in-a-backup");
 }
 
+#[test]
+#[ignore = "long"]
+fn a_client_is_frozen_between_confirmations() {
+    passes("frozen-between-confirmations");
+}
+
 fn passes(name: &str) {
     run::replay(&kept_steps().join(format!("{name}.steps")), 0);
 }

@@ -130,7 +130,10 @@ impl Life {
                     Target::All => "all".into(),
                     Target::Key(name) => format!("key {name}"),
                     // A recovery obeys a revocation that was only signed, which frees the name.
-                    Target::Client(party) if self.model.may_have_revoked_clients() => {
+                    // Nobody revokes Ann.
+                    Target::Client(party)
+                        if party != Party::Ann && self.model.may_have_revoked_clients() =>
+                    {
                         format!("client {}", identity(party).split_once('=').expect("NAME=KEY").1)
                     }
                     Target::Client(party) => format!("client {party}"),
