@@ -179,8 +179,11 @@ impl Model {
             }
             waits |= state.must_wait(decision);
             // The approval rule of which a joiner gets a copy may be the plan's own.
-            plan.is_staged |=
-                self.may_wait(decision) || matches!(decision, Join(_)) && state.may_wait(decision);
+            // A cooling-off whose end still waits delays the end of that copy too.
+            let ruled = Self { has_had_approvals: state.has_had_approvals, ..self.clone() };
+            plan.is_staged |= self.may_wait(decision)
+                || matches!(decision, Join(_))
+                    && (state.may_wait(decision) || ruled.may_wait(decision));
             plan.decisions.push(decision);
             state.enact(decision);
         }
