@@ -187,7 +187,14 @@ class Server:
         self.start()
 
     def log(self) -> str:
+        """Returns the output so far, with the lines that one of our programs had queued."""
+        eventually(lambda: not self._is_writing_log())
         return self.log_path.read_text(errors="replace")
+
+    def _is_writing_log(self) -> bool:
+        """On a busy machine an answer can overtake its line. The log's thread is not asleep then."""
+        threads = Path(f"/proc/{self.process.pid}/task").glob("*/stat") if self.process else ()
+        return any(re.search(r"\(log\) [RD]", thread.read_text()) for thread in threads)
 
     def _is_listening(self) -> bool:
         if self.endpoint is None:
