@@ -66,7 +66,7 @@ services:
       args:
         # `dist` is the production build, with link-time optimisation.
         BUILD_PROFILE: ${QUORATE_BUILD_PROFILE:-quick}
-        BUILD_IMAGE: ${QUORATE_BUILD_IMAGE:-rust:1.95-bookworm}
+        BUILD_IMAGE: ${QUORATE_BUILD_IMAGE:-rust:1.100-bookworm}
         RUNTIME_IMAGE: ${QUORATE_RUNTIME_IMAGE:-debian:bookworm-slim}
     command: [operator, "3", node-1, node-2, node-3, node-4, node-5]
     network_mode: none

@@ -5,13 +5,13 @@
 # passes BUILD_PROFILE=quick, which compiles sooner and is only for trying Quorate out.
 #
 # The base images are arguments, so that a mirror or an image of your own can stand in:
-#   docker build -f deploy/Dockerfile --build-arg BUILD_IMAGE=registry.example/rust:1.95-bookworm .
+#   docker build -f deploy/Dockerfile --build-arg BUILD_IMAGE=registry.example/rust:1.100-bookworm .
 #
 # The target `prebuilt` compiles nothing. It takes programs that exist already from the root of the
 # build context, here from target/release:
 #   tar -c deploy LICENSE-* -C target/release quorate quorate-node quorate-coordinator quorate-gateway |
 #       docker build -f deploy/Dockerfile --target prebuilt -t quorate:local -
-ARG BUILD_IMAGE=rust:1.95-bookworm
+ARG BUILD_IMAGE=rust:1.100-bookworm
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${RUNTIME_IMAGE} AS runtime
@@ -61,7 +61,7 @@ RUN for crate in crates/*; do touch "$crate/README.md"; done \
 # The context has no .git. For the commit in `--version`: --build-arg QUORATE_COMMIT=$(git rev-parse HEAD)
 ARG QUORATE_COMMIT
 ARG BUILD_PROFILE=dist
-# With this flag, which needs Rust 1.89, curve25519-dalek uses AVX-512 on the processors that have it.
+# With this flag, curve25519-dalek uses AVX-512 on the processors that have it.
 RUN if [ "$(uname -m)" = x86_64 ] && [ "$BUILD_PROFILE" != quick ]; then \
         export RUSTFLAGS='--cfg=curve25519_dalek_backend="avx512"'; \
     fi \

@@ -16,7 +16,8 @@ trap 'rm -rf "$work"' EXIT
 export QUORATE_CLIENTS=${QUORATE_CLIENTS:-$PWD/../../target/gateway-clients}
 export QUORATE_BIN PATH=$venv/bin:$QUORATE_BIN:$PATH PYTHONDONTWRITEBYTECODE=1 QUORATE_ENGINE=${QUORATE_ENGINE:-native}
 
-./wheel.sh --library "$QUORATE_BIN/deps/libquorate_python.so" "$work" --compression-method stored >"$work/log" 2>&1 ||
+library=$(../../tools/library.sh "$QUORATE_BIN" python)
+./wheel.sh --library "$library" "$work" --compression-method stored >"$work/log" 2>&1 ||
     { cat "$work/log"; exit 1; }
 python -m pip install --quiet --disable-pip-version-check --root-user-action ignore --no-deps --no-index \
     --target "$work/site" "$work"/*.whl

@@ -105,7 +105,7 @@ finish quorate
 service quorate-node "node of the Quorate key service, holder of one share of each key"
 service quorate-coordinator "coordinator of the Quorate key service, between clients and nodes" ca-certificates
 module=$programs/libquorate_pkcs11.so
-# `cargo test` leaves the library only in deps.
-[ -e "$module" ] || module=$programs/deps/libquorate_pkcs11.so
+# `cargo test` leaves the library elsewhere.
+[ -e "$module" ] || module=$("$source/tools/library.sh" "$programs" pkcs11)
 install -D -m 0644 -t "$work/quorate-gateway/usr/lib/pkcs11" "$module"
 service quorate-gateway "gateway of the Quorate key service, for the protocols of other systems" ca-certificates

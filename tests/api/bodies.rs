@@ -83,5 +83,5 @@ fn function(signature: &syn::Signature, block: &syn::Block) -> (Expr, bool) {
     let returns_text =
         matches!(&signature.output, ReturnType::Type(_, ty) if text(ty).contains("&'static str"));
     let block = syn::ExprBlock { attrs: Vec::new(), label: None, block: block.clone() };
-    (block.into(), returns_text)
+    (syn::Expr::Block(block), returns_text)
 }

@@ -173,7 +173,7 @@ impl Visit<'_> for Fallbacks<'_, '_> {
     }
 
     fn visit_expr_match(&mut self, choice: &syn::ExprMatch) {
-        for arm in choice.arms.iter().filter(|arm| arm.guard.is_none()) {
+        for arm in choice.arms.iter().filter(|arm| !matches!(arm.pat, syn::Pat::Guard(_))) {
             let pattern = text(&arm.pat);
             // In the gateways' APIs, an absent string is an empty one.
             let subject = match pattern.split('|').find(|case| ["None", "\"\""].contains(case)) {

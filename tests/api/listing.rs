@@ -217,8 +217,7 @@ impl Listing {
         scope.mentioned.clear();
         scope.set_self(&block.self_ty);
         let ty = scope.ty(&block.self_ty);
-        let implemented =
-            block.trait_.as_ref().map(|(_, path, _)| scope.bound(&parse_quote!(#path)));
+        let implemented = block.trait_.as_ref().map(|(path, _)| scope.bound(&parse_quote!(#path)));
         if !scope.mentioned.is_subset(&self.reached) {
             return false;
         }

@@ -28,8 +28,8 @@ impl Macro {
             )
             .collect();
         let rule =
-            |pair: &[Group]| (pieces(pair[0].stream(), true), pieces(pair[1].stream(), false));
-        Self(groups.chunks_exact(2).map(rule).collect())
+            |pair: &[Group; 2]| (pieces(pair[0].stream(), true), pieces(pair[1].stream(), false));
+        Self(groups.as_chunks().0.iter().map(rule).collect())
     }
 
     /// Returns the output of the first rule that matches.

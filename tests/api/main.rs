@@ -70,9 +70,9 @@ fn protocols_keep_their_released_fields_and_calls() {
 #[test]
 fn programs_keep_their_released_commands_and_options() {
     let folder = env::var_os("QUORATE_BIN").map(PathBuf::from).unwrap_or_else(|| {
-        // target/PROFILE/deps/api-hash
+        // target/PROFILE/build/PACKAGE/HASH/out/TEST
         let test = env::current_exe().expect("a test has an executable");
-        test.ancestors().nth(2).expect("tests run below the target folder").to_owned()
+        test.ancestors().nth(5).expect("tests run below the target folder").to_owned()
     });
     let run = |words: &[&str]| commands::run(&folder, words);
     let helps: Vec<_> = commands::PROGRAMS.iter().flat_map(|p| commands::helps(p, &run)).collect();

@@ -46,7 +46,7 @@ impl<'a> Scope<'a> {
                 }
                 GenericParam::Type(syn::TypeParam { ident, bounds, default, .. }) => {
                     predicates.extend(bounds.iter().map(|bound| parse_quote!(#ident: #bound)));
-                    let default = default.as_ref().map(|ty| format!(" = {}", self.ty(ty)));
+                    let default = default.as_ref().map(|(_, ty)| format!(" = {}", self.ty(ty)));
                     self.number(ident) + &default.unwrap_or_default()
                 }
                 GenericParam::Const(constant) => {
@@ -93,7 +93,7 @@ impl<'a> Scope<'a> {
         let mut inner = self.clone();
         let (parameters, bounds) = inner.enter(&signature.generics);
         let inputs = signature.inputs.iter().map(|input| match input {
-            FnArg::Receiver(receiver) => format!("self: {}", inner.ty(&receiver.ty)),
+            FnArg::Receiver(receiver) => format!("self: {}", inner.ty(&receiver_type(receiver))),
             FnArg::Typed(typed) => inner.ty(&typed.ty),
         });
         let inputs = inputs.collect::<Vec<_>>().join(", ");
@@ -102,8 +102,8 @@ impl<'a> Scope<'a> {
             ReturnType::Type(_, ty) => format!(" -> {}", inner.ty(ty)),
         };
         self.mentioned = inner.mentioned;
-        let Signature { asyncness, unsafety, abi, .. } = signature;
-        let kind = text(&quote::quote!(#asyncness #unsafety #abi fn));
+        let Signature { asyncness, safety, abi, .. } = signature;
+        let kind = text(&quote::quote!(#asyncness #safety #abi fn));
         format!("{kind}{parameters}({inputs}){output}{bounds}")
     }
 
@@ -134,7 +134,7 @@ impl<'a> Scope<'a> {
                 None => {}
             }
         }
-        let arguments = path.segments.pop().expect("a path has an end").into_value().arguments;
+        let arguments = path.segments.pop().expect("a path has an end").arguments;
         let segment = |name: &String| syn::PathSegment::from(format_ident!("{name}"));
         *path = syn::Path { leading_colon: None, segments: full.iter().map(segment).collect() };
         path.segments.last_mut().expect("a path has an end").arguments = arguments;
@@ -165,14 +165,14 @@ impl<'a> Scope<'a> {
 
 impl VisitMut for Scope<'_> {
     fn visit_type_mut(&mut self, ty: &mut Type) {
-        let Type::Path(syn::TypePath { qself, path }) = ty else {
+        let Type::Path(syn::TypePath { qself, path, .. }) = ty else {
             return visit_mut::visit_type_mut(self, ty);
         };
         if let Some(qself) = qself {
             // `<T as Trait>::Name`: only the trait is a path.
             self.visit_type_mut(&mut qself.ty);
             if qself.position > 0 {
-                let name = path.segments.pop().expect("a path has an end").into_value();
+                let name = path.segments.pop().expect("a path has an end");
                 path.segments.pop_punct();
                 self.visit_path_mut(path);
                 qself.position = path.segments.len();
@@ -216,9 +216,21 @@ impl VisitMut for Scope<'_> {
         }
     }
 
-    fn visit_bare_fn_arg_mut(&mut self, argument: &mut syn::BareFnArg) {
+    fn visit_named_arg_mut(&mut self, argument: &mut syn::NamedArg) {
         argument.name = None;
         self.visit_type_mut(&mut argument.ty);
+    }
+}
+
+/// Spells out the type that `self`, `&self` or `&mut self` stands for.
+fn receiver_type(receiver: &syn::Receiver) -> Type {
+    match &receiver.kind {
+        syn::ReceiverKind::Value => parse_quote!(Self),
+        syn::ReceiverKind::Reference(_, lifetime, mutable) => {
+            parse_quote!(&#lifetime #mutable Self)
+        }
+        syn::ReceiverKind::Typed(_, ty) => (**ty).clone(),
+        _ => panic!("`{}` is a receiver of an unknown kind", text(receiver)),
     }
 }
 

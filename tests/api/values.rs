@@ -199,7 +199,9 @@ fn results(code: &Expr) -> Vec<(Option<String>, String)> {
         Expr::Match(choice) => {
             let of_arm = |arm: &syn::Arm| {
                 let mut words = results(&arm.body);
-                if let ([(name @ None, _)], None) = (&mut words[..], &arm.guard) {
+                if let [(name @ None, _)] = &mut words[..]
+                    && !matches!(arm.pat, syn::Pat::Guard(_))
+                {
                     *name = variant(&arm.pat);
                 }
                 words

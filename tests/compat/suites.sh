@@ -53,7 +53,8 @@ if [ "$suite" = python ]; then
 elif [ "$suite" != doors ]; then
     make_python "$root/clients/python/requirements.txt"
     [ -n "${QUORATE_WHEEL:-}" ] ||
-        "$root/clients/python/wheel.sh" --library "$QUORATE_BIN/deps/libquorate_python.so" "$work/wheel" --compression-method stored
+        "$root/clients/python/wheel.sh" --library "$("$root/tools/library.sh" "$QUORATE_BIN" python)" "$work/wheel" \
+            --compression-method stored
     install "${QUORATE_WHEEL:-$(echo "$work"/wheel/*.whl)}"
     cd "$work/clients/python"
     rm -r src
@@ -63,6 +64,11 @@ elif [ "$suite" != doors ]; then
     [ "$QUORATE_ENGINE" = native ] && tests=("${real[@]}") || tests=(tests)
     python -m pytest -q -p engine_check "${tests[@]}" "$@" "${outdated[@]}"
 else
+    # The releases' tests expect the PKCS#11 module beside the programs.
+    mkdir "$work/programs"
+    find "$QUORATE_BIN" -maxdepth 1 ! -type d -executable -exec ln -s -t "$work/programs" {} +
+    ln -sf "$("$root/tools/library.sh" "$QUORATE_BIN" pkcs11)" "$work/programs"
+    QUORATE_BIN=$work/programs
     # 0.1.1 changed two answers and is released too, so a setting chooses between them.
     [ "$release" != 07f6352 ] || export QUORATE_ALLOW_RETIRED=1 QUORATE_ORDERS_ACCEPTED=1
     QUORATE_CLIENTS=${QUORATE_CLIENTS:-$root/target/gateway-clients-$release} "$work/tests/gateways/run" "$@" "${outdated[@]}"

@@ -14,11 +14,10 @@ from cryptography.hazmat.primitives.hashes import SHA256, HashAlgorithm
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from authority import Authority
-from harness import BIN, Argument, Cluster, Launcher, program, run, write_secret
+from harness import BIN, ROOT, Argument, Cluster, Launcher, program, run, write_secret
 
 P256, SECP256K1, ED25519 = KEYS = ("pkcs11-ecdsa-p256", "pkcs11-ecdsa-secp256k1", "pkcs11-frost-ed25519")
-# `cargo test` leaves the library only in `deps`.
-MODULE = (BIN / "deps" if (BIN / "deps").exists() else BIN) / "libquorate_pkcs11.so"
+MODULE = Path(run(ROOT / "tools/library.sh", BIN, "pkcs11").stdout.decode().rstrip("\n"))
 
 
 @functools.cache

@@ -65,8 +65,8 @@ pub fn binary(name: &str) -> PathBuf {
     static DIR: OnceLock<PathBuf> = OnceLock::new();
     let dir = DIR.get_or_init(|| {
         let exe = std::env::current_exe().expect("a test has an executable");
-        // target/PROFILE/deps/test-hash
-        let dir = exe.ancestors().nth(2).expect("tests run below the target folder").to_owned();
+        // target/PROFILE/build/PACKAGE/HASH/out/TEST
+        let dir = exe.ancestors().nth(5).expect("tests run below the target folder").to_owned();
         if PROGRAMS.iter().any(|program| !dir.join(program).exists()) {
             let built = Command::new(env!("CARGO")).arg("build").current_dir(repository()).status();
             assert!(built.is_ok_and(|s| s.success()), "cargo build failed");

@@ -69,7 +69,7 @@ const SAMPLE: &str = r#"
     cp "$REPOSITORY/.gitattributes" .
     echo '$Format:%H$' >.git-archive-commit
     printf '%s\n' '[workspace]' 'members = ["crates/*"]' 'resolver = "3"' '[workspace.lints]' \
-        '[workspace.package]' 'version = "1.0.0"' 'edition = "2024"' 'rust-version = "1.88"' \
+        '[workspace.package]' 'version = "1.0.0"' 'edition = "2024"' 'rust-version = "1.100"' \
         'license = "MIT"' 'repository = ""' >Cargo.toml
     printf '%s\n' '[package]' 'name = "sample"' 'edition = "2024"' '[dependencies]' \
         'quorate-commit.path = "../quorate-commit"' >crates/sample/Cargo.toml

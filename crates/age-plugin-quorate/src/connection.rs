@@ -67,10 +67,9 @@ impl<'a> Connection<'a> {
 
     fn send(&mut self, command: &str, body: &[u8]) -> io::Result<()> {
         writeln!(self.output, "-> {command}")?;
-        let lines = body.chunks_exact(COLUMNS / 4 * 3);
         // The last line is short, and empty if the body fills its lines exactly.
-        let last = lines.remainder();
-        for line in lines.chain([last]) {
+        let (lines, last) = body.as_chunks::<{ COLUMNS / 4 * 3 }>();
+        for line in lines.iter().map(|line| line.as_slice()).chain([last]) {
             writeln!(self.output, "{}", *Zeroizing::new(BASE64_STANDARD_NO_PAD.encode(line)))?;
         }
         // age answers only after it has the whole stanza, so buffering it would deadlock.

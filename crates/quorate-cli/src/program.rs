@@ -29,7 +29,6 @@ use tracing_subscriber::{
 };
 
 /// Runs the command line of this process, and prints a failure.
-#[must_use]
 pub fn main() -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,

@@ -144,7 +144,7 @@ impl SealingSession {
         // A repeated counter would be a repeated nonce, hence the atomic update.
         let counter = self
             .next
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
                 (n < MAX_ANSWERS).then_some(n + 1)
             })
             .map_err(|_| AnswerError::Exhausted)?;

@@ -47,7 +47,6 @@ enum Command {
 }
 
 /// Runs `quorate-gateway` with the arguments of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -91,49 +91,65 @@ fn is_name(s: &str) -> bool {
 
 text_type!(
     /// The name of a party: cluster, node, coordinator, operator or client.
-    PartyName, "a name", 64,
+    PartyName,
+    "a name",
+    64,
     "1 to 64 of the letters a-z A-Z, digits and . _ -, beginning with a letter or digit",
     is_name
 );
 text_type!(
     /// The name of a group of clients.
-    GroupName, "a group's name", 64,
+    GroupName,
+    "a group's name",
+    64,
     "1 to 64 of the letters a-z A-Z, digits and . _ -, beginning with a letter or digit",
     is_name
 );
 text_type!(
     /// The name of a key. The operators choose it in the order that creates the key.
-    KeyName, "a key name", 128,
+    KeyName,
+    "a key name",
+    128,
     "1 to 128 of the letters a-z A-Z, digits and . _ - /, beginning with a letter or digit",
     |s| is_name(&s.replace('/', "."))
 );
 text_type!(
     /// The name of a tag of keys.
-    TagName, "a tag's name", 64,
+    TagName,
+    "a tag's name",
+    64,
     "1 to 64 of the letters a-z A-Z, digits and . _ - / :, beginning with a letter or digit",
     |s| is_name(&s.replace(['/', ':'], "."))
 );
 text_type!(
     /// The value of a tag.
-    TagValue, "a tag's value", 256,
+    TagValue,
+    "a tag's value",
+    256,
     "1 to 256 bytes of text without control characters",
     |s| !s.chars().any(char::is_control)
 );
 text_type!(
     /// The name of a company that runs nodes, as people write it.
-    ProviderName, "a provider", 64,
+    ProviderName,
+    "a provider",
+    64,
     "1 to 64 printable ASCII characters without quotes, not beginning or ending with a space",
     |s| s.trim() == s && s.bytes().all(|b| (0x20..0x7f).contains(&b) && b != b'"' && b != b'\\')
 );
 text_type!(
     /// A country by its ISO 3166-1 alpha-2 code, such as DE or US.
-    Jurisdiction, "a jurisdiction", 2,
+    Jurisdiction,
+    "a jurisdiction",
+    2,
     "a two-letter country code such as DE (ISO 3166-1 alpha-2, upper case)",
     |s| s.len() == 2 && s.bytes().all(|b| b.is_ascii_uppercase())
 );
 text_type!(
     /// The address on which a party listens: `host:port`, with an IPv6 host in brackets.
-    Endpoint, "an endpoint", 262,
+    Endpoint,
+    "an endpoint",
+    262,
     "host:port, for example node-1.example.org:7400 or [2001:db8::1]:7400",
     is_endpoint
 );
@@ -218,11 +234,13 @@ macro_rules! hash_type {
 
 hash_type!(
     /// The identifier of a cluster: the SHA-256 of its genesis roster's bytes. All parties pin it.
-    Fingerprint, "a fingerprint"
+    Fingerprint,
+    "a fingerprint"
 );
 hash_type!(
     /// A hash that identifies a public object by its canonical bytes.
-    Hash, "a hash"
+    Hash,
+    "a hash"
 );
 
 fn parse_hex(s: &str) -> Option<[u8; 32]> {
@@ -230,7 +248,7 @@ fn parse_hex(s: &str) -> Option<[u8; 32]> {
         return None;
     }
     let mut bytes = [0; 32];
-    for (byte, pair) in bytes.iter_mut().zip(s.as_bytes().chunks_exact(2)) {
+    for (byte, pair) in bytes.iter_mut().zip(s.as_bytes().as_chunks::<2>().0) {
         *byte = hex_digit(pair[0])? << 4 | hex_digit(pair[1])?;
     }
     Some(bytes)

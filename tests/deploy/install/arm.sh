@@ -7,18 +7,11 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 . .ci/steps.sh
 prefix=$PWD/target/arm
-rust=1.94.0
-
-# A standard library fits only the compiler that has built it, so both come from conda-forge.
-install_rust() {
-    [ -x "$prefix/rust/bin/cargo" ] ||
-        micromamba create --quiet --yes --no-deps --override-channels -c conda-forge -p "$prefix/rust" "rust=$rust" \
-            rust-std-{x86_64-unknown-linux-gnu,aarch64-unknown-linux-gnu,aarch64-apple-darwin}="$rust"
-    export PATH=$prefix/rust/bin:$PATH CARGO_TARGET_DIR=$prefix/target
-}
+export CARGO_TARGET_DIR=$prefix/target
 
 macos() {
     local target=aarch64-apple-darwin
+    rustup target add "$target"
     python3 -m venv "$prefix/zig"
     "$prefix/zig/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: ziglang==0.14.1 cargo-zigbuild==0.25.1
     # Only libraries: to link the CLI, its PostgreSQL driver needs two frameworks of Apple's SDK.
@@ -31,6 +24,7 @@ macos() {
 
 linux() {
     local target=aarch64-unknown-linux-gnu
+    rustup target add "$target"
     need aarch64-linux-gnu-gcc:crossbuild-essential-arm64 qemu-aarch64:qemu-user
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
         cargo build --locked --target "$target" --profile quick -p quorate-cli
@@ -41,5 +35,4 @@ case "$*" in
     macos | linux) ;;
     *) echo "usage: $0 macos|linux" >&2; exit 2 ;;
 esac
-install_rust
 "$1"

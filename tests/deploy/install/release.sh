@@ -25,10 +25,10 @@ for name in quorate quorate-node quorate-coordinator quorate-gateway age-plugin-
     printf '#!/bin/sh\n# GLIBC_2.34\nexec "%s" "$@"\n' "$quorate" >programs/$name
     chmod +x programs/$name
 done
-# The module needs a newer libc than its package's program, and an older build has left one in deps.
+# The module needs a newer libc than its package's program, and another build has left one too.
 echo '# GLIBC_2.35' >>programs/libquorate_pkcs11.so
-mkdir programs/deps
-echo stale >programs/deps/libquorate_pkcs11.so
+mkdir -p programs/build/quorate-pkcs11/0/out
+echo stale >programs/build/quorate-pkcs11/0/out/libquorate_pkcs11.so
 
 # The files as they are now, committed or not.
 mkdir first

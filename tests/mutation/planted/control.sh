@@ -16,8 +16,10 @@ rustc --edition 2024 -o "$copy/apply" tests/mutation/planted/apply.rs
 # The copy links the real build's libraries, so nothing else is compiled again.
 for name in $(sed -n '/^\[dependencies/,$s/^\([a-z][a-z0-9_-]*\).*/\1/p' "$crate/Cargo.toml" | tr - _); do
     library=$(grep -o "[^\"]*/lib$name-[0-9a-f]*\.rlib" "$copy/built" | tail -1)
-    printf '%s\n' "--extern=$name=$library" "-Ldependency=${library%/*}"
+    printf '%s\n' "--extern=$name=$library" "--extern=$name=${library%.rlib}.rmeta"
 done >"$copy/options"
+# Each of their dependencies has a folder of its own.
+grep -oE '[^"]*/lib[^"/]*\.(rlib|so)"' "$copy/built" | sed 's|\(.*\)/.*|-Ldependency=\1|' >>"$copy/options"
 rustc --edition 2024 "@$copy/options" --crate-type rlib --crate-name quorate_control --out-dir "$copy" "$crate/src/lib.rs"
 rustc --edition 2024 "@$copy/options" --extern "quorate_control=$copy/libquorate_control.rlib" \
     --test -o "$copy/control" "$crate/tests/control/main.rs"

@@ -44,7 +44,7 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
     let receipts = client.destruction_receipts(&state.state).await?;
     let destructions = Destruction::in_custody(&custody, &receipts);
     let is_destroyed = state.is_destroyed() && !destructions.iter().any(|d| d.is_outstanding);
-    let operator = Some(&*sources.operator).filter(|_| sources.is_operator);
+    let operator = sources.is_operator.then_some(&*sources.operator);
     let served = Box::pin(Served::read(client, operator, &custody)).await;
     let cluster = client.cluster();
     let public = custody.epoch().public();

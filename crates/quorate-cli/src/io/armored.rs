@@ -64,7 +64,7 @@ impl<W: Write> Write for Armorer<W> {
         // Only full lines are encoded, so that padding appears at the very end alone.
         let whole = self.rest.len() / LINE * LINE;
         let mut text = String::with_capacity(whole / 3 * 4 + whole / LINE);
-        for line in self.rest[..whole].chunks_exact(LINE) {
+        for line in self.rest.as_chunks::<LINE>().0 {
             STANDARD.encode_string(line, &mut text);
             text.push('\n');
         }

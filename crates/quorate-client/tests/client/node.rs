@@ -108,7 +108,7 @@ impl Node {
 
     fn is_busy(&self) -> bool {
         let one_less = |times: usize| times.checked_sub(1);
-        self.busy.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok()
+        self.busy.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok()
     }
 
     pub(crate) fn evaluate(

@@ -85,7 +85,8 @@ impl NonceCommitments {
         let mut bytes = [0; COMMITMENTS_LEN];
         // Only a nonce of zero would have no encoding (probability 2⁻²⁵²). Its bytes would stay
         // zeros, which no reader decodes.
-        for (half, point) in bytes.chunks_exact_mut(32).zip([points.hiding(), points.binding()]) {
+        let (halves, _) = bytes.as_chunks_mut::<32>();
+        for (half, point) in halves.iter_mut().zip([points.hiding(), points.binding()]) {
             if let Ok(encoded) = point.serialize()
                 && encoded.len() == half.len()
             {

@@ -94,7 +94,7 @@ impl Routes {
         let versioned = id.rsplit_once("-v").and_then(|(stem, number)| {
             let version = KeyVersion::new(number.parse().ok()?)?;
             // One spelling only, since Azure refuses to bind an identifier twice.
-            Some((self.keys.get(stem)?, version)).filter(|_| !number.starts_with('0'))
+            (!number.starts_with('0')).then_some((self.keys.get(stem)?, version))
         });
         versioned.ok_or_else(|| {
             not_found(if self.keys.contains_key(id) {

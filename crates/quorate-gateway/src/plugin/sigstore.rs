@@ -36,7 +36,6 @@ struct Arguments {
 }
 
 /// Runs `sigstore-kms-quorate` with the arguments of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     let (response, code) = match respond(&Arguments::parse()) {
         Ok(response) => (response, ExitCode::SUCCESS),

@@ -48,8 +48,8 @@ pub(crate) fn check(
     // A seat with a wrong public key would answer wrongly, and be taken for a liar.
     seat.key.as_ref().ok_or(RefusalReason::NoShare)?;
     let slot = |(at, item): (usize, &Vec<u8>)| {
-        let mut slots = item[head_of_item(item).len()..].chunks_exact(SLOT_LEN);
-        slots.nth(seat.number).map(<[u8]>::to_vec).ok_or(bad_item(at))
+        let (slots, _) = item[head_of_item(item).len()..].as_chunks::<SLOT_LEN>();
+        slots.get(seat.number).map(Vec::from).ok_or(bad_item(at))
     };
     items.iter().enumerate().map(slot).collect::<Result<_, _>>().map(Inputs)
 }

@@ -47,7 +47,7 @@ pub(crate) fn offer(
     node: &PublicKey,
     listed: &mut Remains,
 ) -> Option<String> {
-    let path = Some(home.join(FILE)).filter(|_| exist(home))?;
+    let path = exist(home).then(|| home.join(FILE))?;
     let mut earlier = Remains::default();
     let damage = match home::read(&path, MAX_FILE) {
         Ok(bytes) => earlier.add_volume(&bytes),

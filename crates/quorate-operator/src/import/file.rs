@@ -437,7 +437,7 @@ fn digits(text: &str) -> Option<Zeroizing<Vec<u8>>> {
 /// Decodes hexadecimal digits of either case.
 fn hexadecimal(text: &str) -> Option<Zeroizing<Vec<u8>>> {
     let mut out = Zeroizing::new(Vec::with_capacity(text.len() / 2));
-    for pair in text.as_bytes().chunks_exact(2) {
+    for pair in text.as_bytes().as_chunks::<2>().0 {
         let high = char::from(pair[0]).to_digit(16)?;
         let low = char::from(pair[1]).to_digit(16)?;
         out.push(u8::try_from(high << 4 | low).ok()?);

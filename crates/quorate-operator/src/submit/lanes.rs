@@ -92,6 +92,7 @@ impl Ordering<'_> {
     }
 
     /// Submits orders in sequence, until one fails.
+    #[expect(clippy::result_large_err, reason = "a `Lane` holds such an error too")]
     pub(super) async fn spawn_lane(
         &self,
         operator: &Operator,
@@ -106,6 +107,7 @@ impl Ordering<'_> {
     }
 }
 
+#[expect(clippy::result_large_err, reason = "a `Lane` holds such an error too")]
 async fn run_lane(
     operator: Operator,
     key: String,

@@ -36,7 +36,7 @@ impl Proxy {
             return Ok(None);
         }
         let unusable = || broken(UNUSABLE);
-        let matcher = Matcher::builder().all(url).build();
+        let matcher = Matcher::builder().all(url).build_lossy();
         let proxy = matcher.intercept(&target.uri).ok_or_else(unusable)?;
         let uri = proxy.uri().clone();
         // The usual ports are curl's.
@@ -61,9 +61,8 @@ fn is_local(host: &str, api_server: Option<&str>) -> bool {
 }
 
 fn is_exempt(target: &Server, exemptions: &str) -> bool {
-    let matcher = Matcher::builder().all("http://proxy").no(exemptions).build();
-    // The library applies `*` only to names.
-    exemptions.trim() == "*" || matcher.intercept(&target.uri).is_none()
+    let matcher = Matcher::builder().all("http://proxy").no(exemptions).build_lossy();
+    matcher.intercept(&target.uri).is_none()
 }
 
 /// It does not quote the variable, which may contain a password.

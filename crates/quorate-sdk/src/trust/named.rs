@@ -82,7 +82,7 @@ impl Client {
             let asked = asked?;
             // An entry counts as confirmed when it is made, so no pin may become one.
             if let Some((found, Source::Cluster)) =
-                newest.as_ref().or(Some(&asked).filter(|_| version.is_none()))
+                newest.as_ref().or(version.is_none().then_some(&asked))
                 && found.failure.as_ref().is_none_or(Error::is_denied)
             {
                 cache.put(name, &found.key, found.failure.is_some());

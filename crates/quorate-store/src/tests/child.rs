@@ -69,7 +69,7 @@ pub(crate) fn acks(home: &Path) -> Acks {
 
 pub(crate) fn parse_acks(bytes: &[u8]) -> Acks {
     let mut acks = Acks::new();
-    for ack in bytes.chunks_exact(ACK) {
+    for ack in bytes.as_chunks::<ACK>().0 {
         let (kind, thread) = (ack[0], ack[1]);
         let step = u64::from_be_bytes(ack[2..].try_into().unwrap());
         let of = acks.entry(thread).or_default();

@@ -190,7 +190,8 @@ impl HashPrefix {
     #[must_use]
     pub fn whole_bytes(&self) -> Vec<u8> {
         let digit = |byte: u8| if byte.is_ascii_digit() { byte - b'0' } else { byte - b'a' + 10 };
-        self.0.as_bytes().chunks_exact(2).map(|pair| digit(pair[0]) << 4 | digit(pair[1])).collect()
+        let (pairs, _) = self.0.as_bytes().as_chunks();
+        pairs.iter().map(|&[high, low]| digit(high) << 4 | digit(low)).collect()
     }
 }
 

@@ -44,7 +44,7 @@ fn operators_decide_by_majority() {
     for quorum in [2, 3] {
         assert!(Roster { quorum, ..genesis() }.check().is_ok());
     }
-    assert!(broken(|r| r.operators.truncate(0)).contains("1 operator"));
+    assert!(broken(|r| r.operators.clear()).contains("1 operator"));
     let mut four = genesis();
     four.operators.push(OperatorEntry { name: "operator-4".parse().unwrap(), key: public(104) });
     assert!(four.check().is_err(), "2 of 4 is half");

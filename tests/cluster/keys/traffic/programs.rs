@@ -3,7 +3,7 @@
 use super::{Caller, Kind, Outcome, Subject, TEXT};
 use crate::installation::compose;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_tests::{Cluster, binary, eventually, repository, stderr};
+use quorate_tests::{Cluster, binary, eventually, ok, repository, stderr};
 use serde_json::{Value, json};
 use std::{
     error::Error,
@@ -144,8 +144,10 @@ pub(super) fn python(cluster: &Cluster, engine: &str) -> Option<Caller<'static>>
     for entry in std::fs::read_dir(sources.join("src/quorate")).unwrap().flatten() {
         symlink(entry.path(), package.join(entry.file_name())).unwrap();
     }
-    let library = binary("deps").join("libquorate_python.so");
-    symlink(library, package.join("_native.abi3.so")).unwrap();
+    let mut find = Command::new(repository().join("tools/library.sh"));
+    let library =
+        ok(&find.arg(binary("quorate").parent().unwrap()).arg("python").output().unwrap());
+    symlink(library.trim_end(), package.join("_native.abi3.so")).unwrap();
     command.arg(sources.join("tests/traffic.py")).arg(cluster.home("client"));
     command.env("PYTHONPATH", cluster.home(engine)).env("QUORATE_ENGINE", engine);
     let mut process =

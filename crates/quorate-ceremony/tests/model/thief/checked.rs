@@ -75,8 +75,8 @@ impl Checked {
     /// Adds the steps of ceremonies at a running node.
     fn steps_of(&self, home: &Home, state: &State, actions: &mut Vec<Action>) {
         let node = home.node;
-        for order in home.in_force().unwrap_or(0)..=state.signed {
-            let terms = self.scenario.orders[order];
+        let signed = self.scenario.orders[..=state.signed].iter().enumerate();
+        for (order, terms) in signed.skip(home.in_force().unwrap_or(0)) {
             if terms.members >> node & 1 == 0 {
                 continue;
             }

@@ -32,7 +32,7 @@ pub(in crate::ecdsa) struct Commit {
 pub(in crate::ecdsa) type Multiply<C> = Vec<TransmitPhase2to3<C>>;
 
 pub(in crate::ecdsa) fn encode(message: &impl Serialize) -> Result<Body, AttemptError> {
-    postcard::to_allocvec(message).map(Zeroizing::new).map_err(|_| AttemptError::Internal)
+    postcard::to_vec(message).map(Zeroizing::new).map_err(|_| AttemptError::Internal)
 }
 
 pub(in crate::ecdsa) fn decode<T: DeserializeOwned>(body: &[u8]) -> Option<T> {

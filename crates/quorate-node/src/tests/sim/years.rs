@@ -266,8 +266,7 @@ impl Years {
     fn power_cut(&mut self) {
         let now = self.now();
         let forgotten = [0, START, now.0 - 20 * DAY][self.dice.random_range(0..3)];
-        for at in 0..3 {
-            let node = &mut self.nodes[at];
+        for (at, node) in self.nodes[..3].iter_mut().enumerate() {
             if node.running.take().is_none() {
                 continue;
             }

@@ -75,8 +75,8 @@ fn base64(mut text: &[u8], most: usize) -> Vec<u8> {
 }
 
 fn hex(text: &[u8]) -> Vec<u8> {
-    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-    text.chunks_exact(2).take(MAX_HEAD).map_while(byte).collect()
+    let byte = |pair: &[u8; 2]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+    text.as_chunks().0.iter().take(MAX_HEAD).map_while(byte).collect()
 }
 
 /// `QRT1` and the first half of a zero byte, in base64.

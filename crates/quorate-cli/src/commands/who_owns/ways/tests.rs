@@ -142,7 +142,8 @@ fn committee(nodes: &[NodeEntry], threshold: usize) -> Committee {
 
 fn declaration(rng: &mut StdRng, subject: Subject) -> Declaration {
     let countries = (0..rng.random_range(1..=2)).map(|_| parse(pick(rng, &COUNTRIES)));
-    let jurisdictions = Some(countries.collect()).filter(|_| rng.random_bool(0.9));
+    let countries = countries.collect();
+    let jurisdictions = rng.random_bool(0.9).then_some(countries);
     let host = pick(rng, &PROVIDERS);
     let hosts = match rng.random_range(0..10) {
         0 => None,

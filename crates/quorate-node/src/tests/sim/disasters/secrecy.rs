@@ -144,8 +144,8 @@ impl Exposure {
     /// Searches for half of any secret. Wherever 32 bytes lie, they cover one aligned block of 16.
     fn shows_any(&self, secrets: &BTreeSet<Secret>) -> bool {
         let halves: HashSet<&[u8]> = secrets.iter().flat_map(|secret| secret.windows(16)).collect();
-        let mut blocks = self.shown.iter().flat_map(|bytes| bytes.chunks_exact(16));
-        blocks.any(|block| halves.contains(block))
+        let mut blocks = self.shown.iter().flat_map(|bytes| bytes.as_chunks::<16>().0);
+        blocks.any(|block| halves.contains(block.as_slice()))
     }
 }
 
