@@ -192,7 +192,8 @@ impl WebTarget {
             .uri(self.server.uri.clone())
             .header(header::USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")));
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            // As a `str`, a value beyond ASCII would be refused.
+            request = request.header(*name, value.as_bytes());
         }
         // The builder defers errors, so an invalid header shows only here.
         let request = request.body(body).map_err(|_| WebError::Header)?;

@@ -111,7 +111,7 @@ fn webhook_is_asked_again(cluster: &Cluster) {
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || [503, 200].map(|status| sender.send(answer(&listener, status)).is_ok()));
     let headers = cluster.home("headers");
-    fs::write(&headers, "\u{feff}Authorization: Bearer token\r\n").unwrap();
+    fs::write(&headers, "\u{feff}Authorization: Bearer token\r\nTitle: Schlüssel\r\n").unwrap();
     let watch = [
         "audit",
         "watch",
@@ -126,6 +126,7 @@ fn webhook_is_asked_again(cluster: &Cluster) {
     let _watcher = Watcher(cluster.start_quorate("client", &watch));
     let (head, body) = requests.recv_timeout(PATIENCE).unwrap();
     assert!(head.contains(&"authorization: bearer token".into()), "{head:?}");
+    assert!(head.contains(&"title: schlüssel".into()), "{head:?}");
     assert_eq!(body["events"][0]["context"]["case"], "at-1");
     assert_eq!(requests.recv_timeout(PATIENCE).unwrap().1, body);
 }

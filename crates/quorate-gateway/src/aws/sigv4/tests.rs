@@ -30,7 +30,7 @@ fn verify(head: &Parts, body: &[u8], now: u64) -> Result<(), Rejection> {
 
 fn verify_with(header: &'static str, value: &str) -> Result<(), Rejection> {
     let mut head = signed_head();
-    head.headers.insert(header, value.parse().unwrap());
+    head.headers.insert(header, value.as_bytes().try_into().unwrap());
     verify(&head, BODY, SIGNED_AT)
 }
 
