@@ -195,6 +195,10 @@ fn failed(error: impl ToString) -> (u8, String) {
     (FAILED, error.to_string())
 }
 
+fn start_threads() -> Result<tokio::runtime::Runtime, (u8, String)> {
+    tokio::runtime::Runtime::new().map_err(|error| failed(format!("cannot start threads: {error}")))
+}
+
 fn refused(error: StartError) -> (u8, String) {
     let code = match error {
         _ if error.passes() => TRY_AGAIN,
@@ -207,8 +211,7 @@ fn refused(error: StartError) -> (u8, String) {
 fn join(args: &JoinArgs) -> CommandResult {
     let invitation = Invitation::from_text(&args.invitation, quorate_rpc::room::now());
     let invitation = invitation.map_err(|why| (CONFIG, why))?;
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(failed)?;
+    let runtime = start_threads()?;
     runtime
         .block_on(quorate_coordinator::join::join(&args.home, invitation, args.listen))
         .map_err(failed)
@@ -244,8 +247,7 @@ fn run(args: RunArgs) -> CommandResult {
     // Harden before the TLS key is read.
     harden();
     start_log(settings.log);
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(failed)?;
+    let runtime = start_threads()?;
     runtime.block_on(async {
         let mut term = signal(SignalKind::terminate()).map_err(failed)?;
         let mut int = signal(SignalKind::interrupt()).map_err(failed)?;

@@ -22,7 +22,8 @@ fn with_backend<T>(
 ) -> Result<T> {
     process::harden()?;
     // No refresh follows here, so behind a slow link an early use of pins would miss every rotation.
-    tokio::runtime::Runtime::new()?
+    tokio::runtime::Runtime::new()
+        .map_err(|error| format!("cannot start threads: {error}"))?
         .block_on(async { request(Backend::new(settings.open()?, Duration::MAX)).await })
 }
 

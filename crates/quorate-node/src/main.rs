@@ -441,7 +441,9 @@ fn run(args: RunArgs) -> ExitCode {
     }
     let runtime = match network_runtime() {
         Ok(runtime) => runtime,
-        Err(error) => return Failure(error.into(), FAIL_STOP).report(),
+        Err(error) => {
+            return Failure(format!("cannot start threads: {error}").into(), FAIL_STOP).report();
+        }
     };
     let code = runtime.block_on(serve(&args.home.home, config));
     // After a failed write nothing may wait for the disk any more.

@@ -30,12 +30,18 @@ fn panic_ends_one_process_but_not_the_cluster() {
     cluster.kill(2);
     assert_eq!(cluster.decrypt(&sealed).stdout, b"kept", "with the one that is back");
 
-    // The coordinator as well: it cannot start its threads.
+    // The coordinator as well: it needs randomness at its start.
     cluster.stop_coordinator();
-    fault.ask("threads 0");
+    fault.ask("random");
     let mut coordinator = Command::new(binary("quorate-coordinator"));
     coordinator.args(["run", "--home"]).arg(cluster.home("coordinator")).envs(fault.env());
     let out = coordinator.output().unwrap();
     assert_eq!(out.status.signal(), Some(ABORT), "{}", said(&out));
     assert!(said(&out).contains("panicked at"), "{}", said(&out));
+
+    // A lack of threads is an ordinary error.
+    fault.ask("threads 0");
+    let out = coordinator.output().unwrap();
+    assert_eq!(out.status.code(), Some(1), "{}", said(&out));
+    assert!(said(&out).contains("cannot start threads"), "{}", said(&out));
 }
