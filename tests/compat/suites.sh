@@ -64,10 +64,10 @@ elif [ "$suite" != doors ]; then
     [ "$QUORATE_ENGINE" = native ] && tests=("${real[@]}") || tests=(tests)
     python -m pytest -q -p engine_check "${tests[@]}" "$@" "${outdated[@]}"
 else
-    # The releases' tests expect the PKCS#11 module beside the programs.
+    # The releases' tests expect the PKCS#11 module beside the programs. Their pods would follow no link.
     mkdir "$work/programs"
-    find "$QUORATE_BIN" -maxdepth 1 ! -type d -executable -exec ln -s -t "$work/programs" {} +
-    ln -sf "$("$root/tools/library.sh" "$QUORATE_BIN" pkcs11)" "$work/programs"
+    find "$QUORATE_BIN" -maxdepth 1 ! -type d -executable -exec cp -t "$work/programs" {} +
+    cp "$("$root/tools/library.sh" "$QUORATE_BIN" pkcs11)" "$work/programs"
     QUORATE_BIN=$work/programs
     # 0.1.1 changed two answers and is released too, so a setting chooses between them.
     [ "$release" != 07f6352 ] || export QUORATE_ALLOW_RETIRED=1 QUORATE_ORDERS_ACCEPTED=1
