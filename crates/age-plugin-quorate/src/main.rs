@@ -12,6 +12,7 @@ use std::{
     path::PathBuf,
     process::ExitCode,
 };
+use tokio::runtime::Builder;
 
 /// Lets age, rage and SOPS encrypt to keys of a Quorate cluster. They start it from PATH.
 #[derive(Parser)]
@@ -39,21 +40,16 @@ enum StateMachine {
     IdentityV1,
 }
 
-// A worker thread keeps connections alive while the main thread waits for age.
-#[tokio::main(worker_threads = 1)]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     quorate_host::version::set_commit(quorate_commit::commit!());
     let arguments = Arguments::parse();
     if arguments.home.is_some() && arguments.recipient.is_none() {
         eprintln!("warning: --home has no effect without --recipient");
     }
-    let result = match arguments.age_plugin {
-        Some(StateMachine::RecipientV1) => wrap_file_keys(io::stdin().lock(), io::stdout()).await,
-        Some(StateMachine::IdentityV1) => unwrap_file_keys(io::stdin().lock(), io::stdout()).await,
-        None => match describe(arguments).await {
-            Ok(text) => writeln!(io::stdout(), "{text}"),
-            Err(error) => Err(io::Error::other(error)),
-        },
+    // A worker thread keeps connections alive while the main thread waits for age.
+    let result = match Builder::new_multi_thread().worker_threads(1).enable_all().build() {
+        Ok(runtime) => runtime.block_on(run(arguments)),
+        Err(error) => Err(io::Error::other(format!("cannot start threads: {error}"))),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -63,6 +59,17 @@ async fn main() -> ExitCode {
             eprintln!("age-plugin-quorate: {error}");
             ExitCode::FAILURE
         }
+    }
+}
+
+async fn run(arguments: Arguments) -> io::Result<()> {
+    match arguments.age_plugin {
+        Some(StateMachine::RecipientV1) => wrap_file_keys(io::stdin().lock(), io::stdout()).await,
+        Some(StateMachine::IdentityV1) => unwrap_file_keys(io::stdin().lock(), io::stdout()).await,
+        None => match describe(arguments).await {
+            Ok(text) => writeln!(io::stdout(), "{text}"),
+            Err(error) => Err(io::Error::other(error)),
+        },
     }
 }
 

@@ -41,7 +41,11 @@ fn panic_ends_one_process_but_not_the_cluster() {
 
     // A lack of threads is an ordinary error.
     fault.ask("threads 0");
-    let out = coordinator.output().unwrap();
-    assert_eq!(out.status.code(), Some(1), "{}", said(&out));
-    assert!(said(&out).contains("cannot start threads"), "{}", said(&out));
+    let mut plugin = Command::new(binary("age-plugin-quorate"));
+    plugin.arg("--age-plugin=identity-v1").envs(fault.env());
+    for mut program in [coordinator, plugin] {
+        let out = program.output().unwrap();
+        assert_eq!(out.status.code(), Some(1), "{program:?}: {}", said(&out));
+        assert!(said(&out).contains("cannot start threads"), "{program:?}: {}", said(&out));
+    }
 }
