@@ -1287,8 +1287,8 @@ fn share_status_advises_an_ended_schedule() {
 
 #[test]
 #[ignore = "long"]
-fn who_owns_omits_a_grant_that_a_fork_withholds() {
-    passes("withheld-grant");
+fn a_grant_ends_three_forks_during_an_outage() {
+    passes("three-forks");
 }
 
 #[test]

@@ -89,7 +89,32 @@ fn take(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<App
             }
             Err(refusal)
         }
+        Verdict::Refused if standing.must_wait => {
+            keep_if_replaced(orders, subject, order, standing)?;
+            Err(refusal)
+        }
         Verdict::Refused => Err(refusal),
+    }
+}
+
+/// Stores an order that has to wait although the base descends from it. It may be the only link from
+/// the base to an earlier withdrawal, which would otherwise narrow the value at this node alone. It
+/// stays unlisted, as at the peers that got it before the base, since it has never waited.
+fn keep_if_replaced(
+    orders: &Orders,
+    subject: &Revised,
+    order: &VerifiedOrder,
+    standing: Standing,
+) -> Result<(), Fault> {
+    let local = &*orders.local;
+    let failed = |e: RecordError| e.fault(local);
+    if records::order(&*local.store, &order.hash()).map_err(failed)?.is_some() {
+        return Ok(());
+    }
+    let waited = Standing { must_wait: false, ..standing };
+    match judge(&*local.store, subject, &link(order), waited).map_err(failed)? {
+        (value, Verdict::Precedes) => keep(orders, subject, &value, order, false),
+        _ => Ok(()),
     }
 }
 

@@ -7,7 +7,10 @@ use quorate_client::{
 };
 use quorate_crypto::IdentityKey;
 use quorate_tests::{Cluster, Defect, Tap, eventually, json, ok, stderr};
-use quorate_types::{Action, GroupName, Revised};
+use quorate_types::{
+    Action, GroupName, KeyName, Revised,
+    authority::{Lineage, lineage::prefix},
+};
 use serde_json::{Value, json};
 
 #[test]
@@ -78,6 +81,52 @@ fn who_owns_omits_what_a_vetoed_order_has_withdrawn() {
     assert!(stderr(&unasked).contains(doubt), "{}", stderr(&unasked));
 }
 
+#[test]
+#[ignore = "ci"]
+fn one_grant_ends_many_forks_at_late_nodes_too() {
+    let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
+    let grant = |cluster: &Cluster, user: &str| {
+        let claim = format!("user={user}");
+        order(cluster, &["key", "grant", "k", "--client", "client", "--claim", &claim])
+    };
+    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&grant(&cluster, "ada"));
+    ok(&order(&cluster, &["cooling-off", "set", "1s"]));
+    ok(&carol(&cluster, &["order", "veto", "--all"]));
+    cluster.kill(3);
+
+    // Each of these withdraws Ada's access, and stays a fork. An order can name only two of them.
+    for user in ["bob", "cy", "dee", "eve"] {
+        grant(&cluster, user);
+    }
+    let hash = |order: &Value| order["order"].as_str().unwrap().to_owned();
+    let vetoed = Vec::from_iter(listed(&cluster).iter().map(hash));
+    assert_eq!(vetoed.len(), 4);
+    carol(&cluster, &["order", "veto", "--end"]);
+    grant(&cluster, "fay");
+    let subject = Revised::Access(KeyName::new("k").unwrap());
+    let shown = |cluster: &Cluster| ok(&cluster.operator(&["who-owns", "k"]));
+    eventually("the grant acts", || shown(&cluster).contains("user=fay"));
+    eventually("it is not called overtaken", || listed(&cluster)[4]["stage"] == "applied");
+    let base = value(&cluster, &subject).base.unwrap();
+    let newest = [&vetoed[3], &vetoed[2]].map(|hash| prefix(&hash.parse().unwrap()));
+    assert_eq!(Lineage::from_order(base.order()).unwrap().merges, newest);
+
+    // The late node gets the grant before the announcements of the forks.
+    cluster.start_node(3);
+    cluster.wait_until_serving();
+    eventually("it has all announcements", || {
+        let at_all = |order: &Value| order["nodes"].as_array().unwrap().len() == 3;
+        let orders = listed(&cluster);
+        vetoed.iter().all(|hash| orders.iter().any(|o| o["order"] == *hash && at_all(o)))
+    });
+    eventually("it sees no fork", || {
+        let current = value(&cluster, &subject);
+        current.reported_by.len() == 3 && !current.is_forked()
+    });
+    assert!(shown(&cluster).contains("user=fay"), "{}", shown(&cluster));
+}
+
 /// Starts a cluster in which Ann's join has acted only at node 4. Returns it with the order's hash.
 fn join_at_one_node() -> (Cluster, String) {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
@@ -102,9 +151,13 @@ fn join_at_one_node() -> (Cluster, String) {
 }
 
 fn current(cluster: &Cluster) -> Current {
+    value(cluster, &Revised::Group(GroupName::new("web").unwrap()))
+}
+
+fn value(cluster: &Cluster, subject: &Revised) -> Current {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let operator = Operator::open(cluster.home("operator-1"), None, &Via::default()).unwrap();
-        operator.current(&Revised::Group(GroupName::new("web").unwrap())).await.unwrap()
+        operator.current(subject).await.unwrap()
     })
 }
 

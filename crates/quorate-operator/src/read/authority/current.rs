@@ -22,6 +22,7 @@ use quorate_types::{
     version_deletion,
 };
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
@@ -266,7 +267,10 @@ impl Operator {
         if let Some(predecessor) = current.unproven {
             return self.draft(action, predecessor, life);
         }
-        let sides = current.forks.iter().map(VerifiedOrder::hash);
+        // An order has room for few hashes. A newer fork names the older ones that its signers saw.
+        let mut forks = Vec::from_iter(&current.forks);
+        forks.sort_by_key(|fork| Reverse(revision(fork)));
+        let sides = forks.into_iter().map(VerifiedOrder::hash);
         let sides = sides.chain(current.dismissed.iter().copied()).take(MAX_MERGED);
         let merges = sides.map(|order| prefix(&order)).collect();
         let lineage = Lineage { effect: current.effect(&action), merges };

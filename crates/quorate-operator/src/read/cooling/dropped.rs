@@ -17,11 +17,18 @@ use quorate_control::snapshot::health::{Dropped, Fate};
 use quorate_sdk::ListedKey;
 use quorate_types::{
     Action, Format, Hash, Order, Roster, Terms, VerifiedOrder,
-    authority::{Lineage, lineage::prefix, meet::effect},
+    authority::{
+        Lineage,
+        lineage::{Prefix, prefix},
+        meet::effect,
+    },
     history::Topic,
     schedule::is_same_place,
 };
-use std::{collections::BTreeMap, mem::discriminant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::discriminant,
+};
 
 /// The number of subjects whose orders are read concurrently.
 const AT_ONCE: usize = 8;
@@ -113,7 +120,9 @@ pub(super) fn mark_overwritten(orders: &mut [Waiting]) {
     let mut rivals: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for waiting in orders.iter_mut().filter(|waiting| waiting.stage == Stage::Passed) {
         let Some(order) = waiting.announced() else { continue };
-        if unpassed.iter().any(|(hash, rival)| is_cut_by(&order, hash, rival)) {
+        let ended = ended_forks(&order, &unpassed);
+        let mut open = unpassed.iter().filter(|(hash, _)| !ended.contains(&prefix(hash)));
+        if open.any(|(_, rival)| is_cut_by(&order, rival)) {
             waiting.stage = Stage::Overtaken;
         }
         let Some((subject, revision)) = order.action.revises() else { continue };
@@ -130,15 +139,28 @@ pub(super) fn mark_overwritten(orders: &mut [Waiting]) {
     }
 }
 
+/// Returns the forks that an order names, and those that they name in turn as far as they are `known`.
+fn ended_forks(order: &Order, known: &[(Hash, Order)]) -> BTreeSet<Prefix> {
+    let merges = |order: &Order| Lineage::from_order(order).unwrap_or_default().merges;
+    let (mut ended, mut open) = (BTreeSet::new(), merges(order));
+    while let Some(fork) = open.pop() {
+        if ended.insert(fork)
+            && let Some((_, order)) = known.iter().find(|(hash, _)| prefix(hash) == fork)
+        {
+            open.extend(merges(order));
+        }
+    }
+    ended
+}
+
 /// Returns whether an order gives something that a withdrawal, made beside it, does not allow.
-fn is_cut_by(order: &Order, rival_hash: &Hash, rival: &Order) -> bool {
+fn is_cut_by(order: &Order, rival: &Order) -> bool {
     let subject = |order: &Order| order.action.revises().map(|(subject, _)| subject);
     Lineage::from_order(order).zip(Lineage::from_order(rival)).is_some_and(|(own, other)| {
         order.predecessor == rival.predecessor
             && subject(order) == subject(rival)
             && other.effect.withdraws
             && own.effect.gives
-            && !own.merges.contains(&prefix(rival_hash))
             && effect(&rival.action, &order.action).gives
     })
 }
