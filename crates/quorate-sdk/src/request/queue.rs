@@ -125,7 +125,12 @@ impl Queue {
     /// States whether a server admits the calls first. No flood gets past that, and its batches widen
     /// after the first answer, which a new client would take for one.
     pub(crate) fn behind_admission(self, is_behind: bool) -> Self {
-        self.lock().has_seen_calm = is_behind;
+        let mut state = self.lock();
+        state.has_seen_calm = is_behind;
+        // An admission lets this many through at any distance. They come late if each has waited for
+        // its key's lookup, and the first few answers understate the pace.
+        state.backlog.reserve(if is_behind { NEAR_TURNS } else { 0 });
+        drop(state);
         self
     }
 

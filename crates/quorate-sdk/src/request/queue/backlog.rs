@@ -15,6 +15,8 @@ const SUDDEN: usize = 32;
 
 pub(super) struct Backlog {
     longest_wait: Duration,
+    /// The number of calls that have room at any pace.
+    reserved: usize,
     /// The finished calls, each of which fades over the longest wait, and the time of the last.
     /// A stall leaves this as it is, so steady traffic outlasts one.
     finished: (f64, Instant),
@@ -38,7 +40,12 @@ impl Backlog {
     pub(super) fn new(longest_wait: Duration) -> Self {
         // The time is a divisor.
         let longest_wait = longest_wait.max(BURST_SPAN);
-        Self { longest_wait, finished: (0.0, Instant::now()), period: None }
+        Self { longest_wait, reserved: 0, finished: (0.0, Instant::now()), period: None }
+    }
+
+    /// Keeps room for this many calls, whatever the pace is.
+    pub(super) fn reserve(&mut self, calls: usize) {
+        self.reserved = calls;
     }
 
     /// Records the number of calls, after one has joined or left.
@@ -88,7 +95,7 @@ impl Backlog {
         if age < self.longest_wait {
             room = room.max(f64::from(period.finished) * self.longest_wait.div_duration_f64(age));
         }
-        let is_late = calls as f64 >= room;
+        let is_late = calls >= self.reserved && calls as f64 >= room;
         period.has_refused |= is_late;
         is_late.then(|| self.longest_wait / 5)
     }

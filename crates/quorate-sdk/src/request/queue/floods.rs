@@ -228,6 +228,35 @@ async fn first_batch_of_a_server_may_widen_after_its_first_answer() {
     }
 }
 
+/// Starts 8 calls, and `late` more after the first slow answer. Returns how many are served.
+async fn served_with_late_calls(queue: Queue, late: u64) -> usize {
+    let queue = Arc::new(queue);
+    queue.lock().note_served(millis(100), 0, true);
+    let call = |number: u64| {
+        // The first calls are delayed by the lookups of the others' keys.
+        let trip = millis(if number < 4 { 450 + 10 * number } else { 100 });
+        let attempt = move || async move {
+            sleep(trip).await;
+            Ok::<_, Error>(())
+        };
+        let queue = Arc::clone(&queue);
+        async move { queue.run(terms(true, true), attempt).await.is_ok() }
+    };
+    let mut calls: JoinSet<_> = (0..8).map(call).collect();
+    assert!(calls.join_next().await.unwrap().unwrap());
+    calls.extend((8..8 + late).map(call));
+    1 + calls.join_all().await.into_iter().filter(|is_served| *is_served).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_has_room_for_64_calls_that_join_late() {
+    let server = || queue(DEFAULT_LENGTH).behind_admission(true);
+    assert_eq!(served_with_late_calls(server(), 56).await, 64);
+    // Beside the call that has ended, the pace leaves room for no more than the reserve.
+    assert_eq!(served_with_late_calls(server(), 248).await, 1 + 64);
+    assert!(served_with_late_calls(queue(DEFAULT_LENGTH), 56).await < 64);
+}
+
 #[tokio::test(start_paused = true)]
 async fn steady_traffic_outlasts_a_stall() {
     let (queue, begun) = (Arc::new(queue(DEFAULT_LENGTH)), Instant::now());
