@@ -282,8 +282,19 @@ impl Conductor {
             _ => FailReason::Silent { step: self.round.step, nodes },
         };
         // A lack of shares can mean a lost key, so it is reported before mere silence.
-        let reason = self.few_shares().unwrap_or(reason);
+        let reason = self.withheld_shares().or_else(|| self.few_shares()).unwrap_or(reason);
         self.fail(reason);
+    }
+
+    /// Returns a member's refusal if shares lack only because members refuse. They have
+    /// answered, so their disks are not gone.
+    fn withheld_shares(&self) -> Option<FailReason> {
+        let FailReason::FewShares { holders, needed, silent, .. } = self.few_shares()? else {
+            return None;
+        };
+        let Stage::ExpectPrepared { refusal, .. } = &self.stage else { return None };
+        let refusers = silent.len() - self.round.open().count();
+        refusal.clone().filter(|_| holders.len() + refusers >= needed)
     }
 
     /// Returns the silent nodes that the step needs. In the prepare step these are the receivers

@@ -258,6 +258,34 @@ fn too_few_shares_fail_with_the_reason() {
 }
 
 #[test]
+fn refusals_beside_a_silent_node_are_no_loss_of_shares() {
+    let fail = |away: &[u16], refusing: &[u16]| {
+        let mut world = World::new();
+        let key = Key::born(&mut world);
+        let order = key.order(&world, &SAME);
+        let mut conductor = key.conductor(&world, &order);
+        let outcome = world.run(&mut conductor, |_, ticket, _| {
+            let refusal = Failure::Fault { code: fault::ORDER, message: "frozen".into() };
+            let is_among = |nodes: &[u16]| nodes.contains(&ticket.node.get());
+            let refuses = ticket.step == StepKind::Prepare && is_among(refusing);
+            let failure = refuses.then_some(refusal);
+            failure.or(is_among(away).then_some(Failure::Unreachable)).map(Err)
+        });
+        failed(outcome).0
+    };
+    for (away, refusing) in [(&[5][..], &[1, 2, 3, 4][..]), (&[4, 5], &[3])] {
+        let reason = fail(away, refusing);
+        assert!(
+            matches!(&reason, FailReason::Refused { message, .. } if message == "frozen"),
+            "{reason}"
+        );
+    }
+    // One refusal does not hide that too many nodes are silent.
+    let reason = fail(&[3, 4, 5], &[2]);
+    assert!(matches!(reason, FailReason::FewShares { .. }), "{reason}");
+}
+
+#[test]
 fn leaving_member_is_neither_awaited_nor_named() {
     let mut world = World::new();
     let key = Key::born(&mut world);
