@@ -695,6 +695,12 @@ fn joiner_waits_no_longer_without_a_grant() {
 
 #[test]
 #[ignore = "long"]
+fn overtaken_grant_keeps_no_leaver_waiting() {
+    passes("revoked-rival-wins");
+}
+
+#[test]
+#[ignore = "long"]
 fn revoked_leaver_waits_no_longer() {
     passes("revocation-frees-leaver");
 }
@@ -1313,6 +1319,12 @@ fn renewal_waits_for_the_node_that_completes_the_majority() {
 #[ignore = "long"]
 fn renewal_of_a_later_version_overtakes_a_waiting_move() {
     passes("resumed-renewal-overtakes-move");
+}
+
+#[test]
+#[ignore = "long"]
+fn failed_renewal_of_two_versions_overtakes_a_waiting_move() {
+    passes("failed-renewal-overtakes-move");
 }
 
 #[test]

@@ -154,7 +154,7 @@ pub(crate) struct Key {
     /// The grantees of announced orders, with their expiry. A veto may have missed a node.
     announced: BTreeMap<Grantee, Hours>,
     /// Those of them that no order in effect has followed.
-    promised: BTreeSet<Grantee>,
+    pub(crate) promised: BTreeSet<Grantee>,
     pub(crate) approvals: BTreeSet<Scope>,
     pub(crate) is_disabled: bool,
     pub(crate) demand: Option<Demand>,

@@ -381,6 +381,8 @@ impl Life {
                 unreachable!("only grants are contested")
             };
             if to.party().is_some_and(|party| self.model.revoked.contains(&party)) {
+                // This order grants nothing, but it overtakes its rivals, or one of them has won.
+                self.model.key_mut(name).promised.clear();
                 continue;
             }
             let id = self.id_of(waiting.decision);

@@ -297,14 +297,14 @@ impl Model {
         self.revive_schedules();
     }
 
-    /// Returns whether a renewal adds an order to a key's chain. It repeats an order that has failed,
-    /// and submits that of the next version only when this one is carried out.
+    /// Returns whether a renewal adds an order to a key's chain. It repeats only the newest order,
+    /// and applies those of the other versions even if that one fails. Earlier releases stop there.
     fn gets_new_order(&self, name: Name) -> bool {
         let lacking = self.living().filter(|(key, _, v)| *key == name && v.replaced.count() > 0);
         match (lacking.count(), self.keys[&name].is_move_ordered) {
             (0, _) | (1, true) => false,
-            (_, true) => self.movable().any(|(key, _)| key == name),
-            (_, false) => true,
+            (_, true) if self.is_earlier_release => self.movable().any(|(key, _)| key == name),
+            _ => true,
         }
     }
 
