@@ -286,15 +286,17 @@ impl Conductor {
         self.fail(reason);
     }
 
-    /// Returns a member's refusal if shares lack only because members refuse. They have
-    /// answered, so their disks are not gone.
+    /// Returns a member's refusal if shares lack because members refuse, and the return of the silent
+    /// ones would not help. Refusals are unsigned, so one alone never turns an outage into a failure
+    /// that schedules take as final.
     fn withheld_shares(&self) -> Option<FailReason> {
         let FailReason::FewShares { holders, needed, silent, .. } = self.few_shares()? else {
             return None;
         };
         let Stage::ExpectPrepared { refusal, .. } = &self.stage else { return None };
-        let refusers = silent.len() - self.round.open().count();
-        refusal.clone().filter(|_| holders.len() + refusers >= needed)
+        let unheard = self.round.open().count();
+        let would_suffice = |more: usize| holders.len() + more >= needed;
+        refusal.clone().filter(|_| would_suffice(silent.len() - unheard) && !would_suffice(unheard))
     }
 
     /// Returns the silent nodes that the step needs. In the prepare step these are the receivers

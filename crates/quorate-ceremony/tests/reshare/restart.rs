@@ -273,16 +273,14 @@ fn refusals_beside_a_silent_node_are_no_loss_of_shares() {
         });
         failed(outcome).0
     };
-    for (away, refusing) in [(&[5][..], &[1, 2, 3, 4][..]), (&[4, 5], &[3])] {
-        let reason = fail(away, refusing);
-        assert!(
-            matches!(&reason, FailReason::Refused { message, .. } if message == "frozen"),
-            "{reason}"
-        );
+    let reason = fail(&[5], &[1, 2, 3, 4]);
+    let is_named = matches!(&reason, FailReason::Refused { message, .. } if message == "frozen");
+    assert!(is_named, "{reason}");
+    // One refusal hides no outage.
+    for away in [&[4, 5][..], &[3, 4, 5]] {
+        let reason = fail(away, &[2]);
+        assert!(matches!(reason, FailReason::FewShares { .. }), "{reason}");
     }
-    // One refusal does not hide that too many nodes are silent.
-    let reason = fail(&[3, 4, 5], &[2]);
-    assert!(matches!(reason, FailReason::FewShares { .. }), "{reason}");
 }
 
 #[test]
