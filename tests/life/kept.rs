@@ -701,6 +701,12 @@ fn overtaken_grant_keeps_no_leaver_waiting() {
 
 #[test]
 #[ignore = "long"]
+fn too_few_disks_prove_no_swap_of_members() {
+    passes("unproven-join");
+}
+
+#[test]
+#[ignore = "long"]
 fn revoked_leaver_waits_no_longer() {
     passes("revocation-frees-leaver");
 }

@@ -122,6 +122,8 @@ pub(crate) struct Model {
     has_had_cooling: bool,
     /// A mandate that names the group is on the board: one in force, or one that waits or was vetoed.
     is_group_mandated: bool,
+    /// Those who have joined by the group's newest order, if that has also removed somebody.
+    pub(crate) swapped_in: BTreeSet<Party>,
     /// Some key has or had an approval rule.
     pub(crate) has_had_approvals: bool,
     /// The signers of the backup order in force.

@@ -115,6 +115,15 @@ impl Life {
         self.lift_stray_freezes(&recovery)?;
         self.follow_sealed_gains()?;
         self.resolve_doubts()?;
+        // With too few disks, an order that both gives and withdraws only withdraws.
+        let swapped_in = std::mem::take(&mut self.model.swapped_in);
+        if recovery.lacks_proof && !swapped_in.is_empty() {
+            let listed = self.members()?;
+            self.model
+                .members
+                .retain(|party| !swapped_in.contains(party) || listed.contains(party));
+            self.model.unbind_leavers();
+        }
         self.keep_last_versions()
     }
 

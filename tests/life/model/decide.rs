@@ -15,6 +15,9 @@ impl Model {
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
         self.has_had_cooling |= matches!(decision, CoolOff(_));
         self.is_group_mandated |= matches!(decision, GiveMandate(_));
+        if matches!(decision, Join(_) | Leave(_)) {
+            self.swapped_in.clear();
+        }
         if let RenewNode(node) = decision {
             self.copied = self.copied.without(node);
         }

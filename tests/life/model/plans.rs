@@ -343,6 +343,10 @@ impl Model {
                 self.allow_absences(*name, 1);
             }
         }
+        if decisions.iter().any(|d| matches!(d, Leave(_))) {
+            let joiner = |d: &Decision| if let Join(party) = d { Some(*party) } else { None };
+            self.swapped_in = decisions.iter().filter_map(joiner).collect();
+        }
 
         self.is_backup_mistyped &=
             !plan.decisions.iter().any(|d| matches!(d, StartBackups | RenewBackups));
