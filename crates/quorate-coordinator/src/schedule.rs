@@ -4,6 +4,8 @@
 mod completions;
 mod early;
 mod ends;
+#[cfg(test)]
+mod lies;
 mod list;
 mod overdue;
 mod publication;
@@ -277,7 +279,7 @@ impl Scheduler {
                 now().plus(every)
             }
             // A destroyed key has no shares left to move.
-            Err(failure) if failure.code == Some(DESTROYED) => NEVER,
+            Err(failure) if failure.confirmed == Some(DESTROYED) => NEVER,
             Err(ScheduleFailure { code, text, .. }) => {
                 if self.is_news(order, code) {
                     tracing::warn!(order = %order.hash().short(), text, "a scheduled move failed");
@@ -353,7 +355,7 @@ impl Scheduler {
             Err(failure) if failure.code == Some(NOT_DUE) && !is_late => {
                 Next { at: now().plus(timing::MIN_SCHEDULE_RETRY_MILLIS), past }
             }
-            Err(failure) if failure.code == Some(DESTROYED) => Next { at: NEVER, past },
+            Err(failure) if failure.confirmed == Some(DESTROYED) => Next { at: NEVER, past },
             Err(failure) => {
                 if self.is_news(order, failure.code) {
                     let order = order.hash().short();
@@ -402,9 +404,9 @@ impl Scheduler {
     }
 
     fn count_scheduled(&self, result: &Result<(), ScheduleFailure>) {
-        match result.as_ref().map_err(|failure| failure.code) {
+        match result.as_ref().map_err(|failure| (failure.code, failure.confirmed)) {
             // Both are routine: every coordinator tries every schedule, and again after a restart.
-            Err(Some(NOT_DUE | DESTROYED)) => self.metrics.needless_ceremony(),
+            Err((Some(NOT_DUE), _) | (_, Some(DESTROYED))) => self.metrics.needless_ceremony(),
             result => self.metrics.ceremony(result.is_ok()),
         }
     }

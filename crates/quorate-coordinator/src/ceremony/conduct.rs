@@ -132,7 +132,7 @@ impl Ceremonies {
                 Ok(())
             }
             Outcome::Failed { reason, burnt, .. } => {
-                Err(ScheduleFailure::from_reason(reason, burnt, &refusals))
+                Err(ScheduleFailure::from_reason(reason, burnt, &refusals, order))
             }
             Outcome::Born { .. } => Err(ScheduleFailure::new("a reshare creates no key")),
         }
@@ -171,7 +171,7 @@ impl Ceremonies {
                 Ok(())
             }
             Outcome::Failed { reason, burnt, .. } => {
-                Err(ScheduleFailure::from_reason(reason, burnt, &refusals))
+                Err(ScheduleFailure::from_reason(reason, burnt, &refusals, order))
             }
             Outcome::Moved { .. } => Err(ScheduleFailure::new("a genesis moves no shares")),
         }
@@ -497,6 +497,8 @@ fn blamed(culprits: &[Culprit]) -> OrderProgress {
 pub(crate) struct ScheduleFailure {
     /// The code of the node that refused, if one did.
     pub(crate) code: Option<u16>,
+    /// That code, if enough nodes gave it to be believed. Only this may end the retries.
+    pub(crate) confirmed: Option<u16>,
     /// Whether this version can never be created, so that the schedule must skip it.
     pub(crate) burnt: bool,
     /// The explanation for the log.
@@ -507,24 +509,34 @@ pub(crate) struct ScheduleFailure {
 
 impl ScheduleFailure {
     pub(crate) fn new(text: impl ToString) -> Self {
-        Self { code: None, burnt: false, text: text.to_string(), nodes: Vec::new() }
+        Self {
+            code: None,
+            confirmed: None,
+            burnt: false,
+            text: text.to_string(),
+            nodes: Vec::new(),
+        }
     }
 
-    fn from_reason(reason: FailReason, burnt: bool, refusals: &Refusals) -> Self {
+    fn from_reason(
+        reason: FailReason,
+        burnt: bool,
+        refusals: &Refusals,
+        order: &VerifiedOrder,
+    ) -> Self {
         match reason {
             FailReason::Refused { node, code, message, .. } => {
                 let text = format!("node {node}: {message}");
                 // An order that is superseded or outdated is no fault of the node that says so.
                 let nodes = if matches!(code, CHAIN | ROSTER) { Vec::new() } else { vec![node] };
-                Self { code: Some(code), burnt, text, nodes }
+                let confirmed = refusals.is_confirmed(code, order).then_some(code);
+                Self { code: Some(code), confirmed, burnt, text, nodes }
             }
             FailReason::Silent { ref nodes, .. }
             | FailReason::FewShares { silent: ref nodes, .. } => {
-                Self { code: None, burnt, text: refusals.explain(&reason), nodes: nodes.clone() }
+                Self { burnt, nodes: nodes.clone(), ..Self::new(refusals.explain(&reason)) }
             }
-            reason => {
-                Self { code: None, burnt, text: refusals.explain(&reason), nodes: Vec::new() }
-            }
+            reason => Self { burnt, ..Self::new(refusals.explain(&reason)) },
         }
     }
 }

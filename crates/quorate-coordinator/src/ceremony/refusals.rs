@@ -3,7 +3,7 @@
 
 use crate::nodes::postman::StepAnswer;
 use quorate_ceremony::FailReason;
-use quorate_types::{Committee, NodeIndex, Roster, VerifiedOrder};
+use quorate_types::{Committee, NodeIndex, Roster, VerifiedOrder, schedule};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
@@ -15,8 +15,8 @@ pub(crate) struct Refusals {
     /// Nodes that refused the call itself, for example for its protocol version. The conductor sees
     /// them as silent.
     silent: BTreeMap<NodeIndex, String>,
-    /// Nodes that refused a step, each with its latest message.
-    refused: BTreeMap<NodeIndex, String>,
+    /// Nodes that refused a step, each with its latest code and message.
+    refused: BTreeMap<NodeIndex, (u16, String)>,
     /// Dealers whose policy a member could not get, though it holds that of the others.
     pub(crate) unmatched: Arc<Mutex<BTreeSet<NodeIndex>>>,
 }
@@ -30,17 +30,26 @@ impl Refusals {
             // An outage explains less than an earlier refusal, which therefore stays.
             StepAnswer::Unreachable(_) => {}
             StepAnswer::Done(_) => drop(self.silent.remove(&node)),
-            StepAnswer::Fault { message, .. } => {
+            StepAnswer::Fault { code, message } => {
                 self.silent.remove(&node);
-                self.refused.insert(node, message.clone());
+                self.refused.insert(node, (*code, message.clone()));
             }
         }
+    }
+
+    /// Returns whether `t` members have refused an order's ceremony with this code. A refusal is
+    /// unsigned and proves nothing, but one of `t` members is honest.
+    pub(crate) fn is_confirmed(&self, code: u16, order: &VerifiedOrder) -> bool {
+        let agrees = |node: &NodeIndex| self.refused.get(node).is_some_and(|(c, _)| *c == code);
+        schedule::committee(order.order()).is_some_and(|committee| {
+            committee.indices().filter(agrees).count() >= usize::from(committee.threshold().get())
+        })
     }
 
     /// Quotes the reasons that these members gave for having no share.
     pub(crate) fn quote_absent(&self, absent: &[NodeIndex]) -> String {
         let quotes = absent.iter().filter_map(|node| {
-            let message = self.silent.get(node).or_else(|| self.refused.get(node))?;
+            let message = self.silent.get(node).or_else(|| Some(&self.refused.get(node)?.1))?;
             Some(format!("node {node} says: {message}"))
         });
         quotes.collect::<Vec<_>>().join("; ")
@@ -66,6 +75,15 @@ impl Refusals {
     }
 
     pub(crate) fn explain(&self, reason: &FailReason) -> String {
+        // A member that is frozen or in quarantine counts as silent, but its disk is not gone.
+        if let FailReason::FewShares { silent, .. } = reason {
+            let quotes = self.quote_absent(silent);
+            return if quotes.is_empty() {
+                reason.to_string()
+            } else {
+                format!("{reason}; {quotes}")
+            };
+        }
         self.with_quotes(reason.to_string())
     }
 
@@ -165,6 +183,34 @@ mod tests {
         assert_eq!(absent_to_allow(&committee, 5, &[node(1), node(6)]), Some(1));
         assert_eq!(absent_to_allow(&committee, 5, &[node(1), node(2)]), None);
         assert_eq!(absent_to_allow(&committee, 4, &[node(1)]), None);
+    }
+
+    #[test]
+    fn code_is_confirmed_by_t_nodes() {
+        use crate::tests::fixtures::{cluster, genesis, node};
+        use quorate_ceremony::fault::{DESTROYED, NOT_DUE};
+        let order = genesis(&cluster([1, 2, 3]), 1);
+        let mut refusals = Refusals::default();
+        // Node 4 is no member.
+        let answers =
+            [(1, DESTROYED), (1, DESTROYED), (2, NOT_DUE), (4, DESTROYED), (3, DESTROYED)];
+        let confirmed = answers.map(|(index, code)| {
+            refusals.note(node(index), &StepAnswer::Fault { code, message: String::new() });
+            refusals.is_confirmed(DESTROYED, &order)
+        });
+        assert_eq!(confirmed, [false, false, false, false, true]);
+    }
+
+    #[test]
+    fn lack_of_shares_quotes_the_members_that_withhold_theirs() {
+        let node = |i| NodeIndex::new(i).unwrap();
+        let silent = vec![node(2), node(3)];
+        let few = FailReason::FewShares { epoch: 1, holders: vec![node(1)], needed: 2, silent };
+        let mut refusals = Refusals::default();
+        assert_eq!(refusals.explain(&few), few.to_string());
+        let code = quorate_ceremony::fault::QUARANTINED;
+        refusals.note(node(2), &StepAnswer::Fault { code, message: "the key is frozen".into() });
+        assert_eq!(refusals.explain(&few), format!("{few}; node 2 says: the key is frozen"));
     }
 
     #[test]

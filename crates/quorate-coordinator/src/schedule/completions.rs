@@ -73,7 +73,7 @@ impl Scheduler {
                 gaps.dismiss(id);
             }
             // A later order has taken the version over, or it is gone.
-            Err(ScheduleFailure { code: Some(CHAIN | DESTROYED), .. }) => gaps.dismiss(id),
+            Err(ScheduleFailure { confirmed: Some(CHAIN | DESTROYED), .. }) => gaps.dismiss(id),
             Err(ScheduleFailure { text, .. }) => {
                 tracing::warn!(%key, %version, text, "members that missed a birth get no shares yet");
                 gaps.put_off(&id, pause);

@@ -102,7 +102,7 @@ impl Schedules {
         failure: Option<&ScheduleFailure>,
     ) {
         // A destroyed key fails every attempt, but nobody waits for its ceremony.
-        let failure = failure.filter(|failure| failure.code != Some(DESTROYED));
+        let failure = failure.filter(|failure| failure.confirmed != Some(DESTROYED));
         self.with_delay(slot, order, |delay| {
             if let Some(failure) = failure
                 && delay.waits_for.is_none()
@@ -153,8 +153,7 @@ mod tests {
         };
         let slot = Slot::from_order(&order).unwrap();
         lock(&state.schedules.0).insert(slot.clone(), standing);
-        let failure =
-            ScheduleFailure { code: None, burnt: false, text: String::new(), nodes: vec![node(2)] };
+        let failure = ScheduleFailure { nodes: vec![node(2)], ..ScheduleFailure::new("silent") };
         for (day, times, failure, overdue) in [
             (0, 12, Some(&failure), false),
             (1, 12, Some(&failure), false),

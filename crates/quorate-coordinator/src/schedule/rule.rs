@@ -84,9 +84,16 @@ impl Retries {
         let first = |id: &Version| self.since.get(id).copied().unwrap_or(begun).min(begun);
         self.since = failed.keys().map(|id| (id.clone(), first(id))).collect();
         self.failed = failed;
-        let late = self.failed.iter().filter(|(id, _)| self.since[id].plus(longest) <= begun);
+        // Versions are listed a sixteenth early, and a node that learned the epoch late may use that time.
+        let patience = |failure| if is_early(failure) { usual.max(longest) } else { longest };
+        let late = self.failed.iter().filter(|(id, f)| self.since[id].plus(patience(*f)) <= begun);
         late.map(|(id, failure)| (id.clone(), failure.nodes.clone())).collect()
     }
+}
+
+/// Returns whether a node has found a refresh not due, which is routine unless it lasts.
+fn is_early(failure: &ScheduleFailure) -> bool {
+    failure.code == Some(NOT_DUE)
 }
 
 /// Follows the rule, until the future is dropped.
@@ -117,11 +124,13 @@ pub(crate) async fn run(scheduler: Arc<Scheduler>, catch_up: Arc<CatchUp>) {
         let begun = now();
         let (failures, is_whole) = scheduler.pass(&retries.failed).await;
         were_away.extend(scheduler.nodes.away().iter());
-        if let Some(((key, version), failure)) = failures.first_key_value() {
-            let (count, why) = (failures.len(), &failure.text);
+        let overdue = retries.note(begun, every, failures, is_whole);
+        let news = retries.failed.iter().find(|(id, f)| !is_early(f) || overdue.contains_key(*id));
+        if let Some(((key, version), failure)) = news {
+            let (count, why) = (retries.failed.len(), &failure.text);
             tracing::warn!(count, %key, %version, why, "refreshes under the cluster's rule failed");
         }
-        lock(progress).overdue = retries.note(begun, every, failures, is_whole);
+        lock(progress).overdue = overdue;
     }
 }
 
@@ -158,7 +167,7 @@ impl Scheduler {
     }
 
     /// Applies the order that states a version's terms. Returns a failure that is worth a retry.
-    async fn refresh(
+    pub(super) async fn refresh(
         &self,
         may_be_unfinished: bool,
         id: Version,
@@ -179,7 +188,7 @@ impl Scheduler {
         let result = refresh.await;
         self.count_scheduled(&result);
         // Another coordinator may have been first.
-        let failure = result.err().filter(|f| !matches!(f.code, Some(NOT_DUE | DESTROYED)))?;
+        let failure = result.err().filter(|f| !matches!(f.confirmed, Some(NOT_DUE | DESTROYED)))?;
         Some((id, failure))
     }
 
@@ -262,6 +271,17 @@ mod tests {
         }
         assert_eq!(seen, [(0, 0), (10, 0), (30, 0), (70, 1), (130, 1), (190, 1)]);
         assert_eq!(at, Millis(200_000));
+    }
+
+    #[test]
+    fn refresh_that_a_node_calls_early_is_overdue_once_the_interval_is_over() {
+        let id: Version = ("k".parse().unwrap(), KeyVersion::FIRST);
+        let mut retries = Retries::default();
+        let overdue = [0, Millis::DAY - 1, Millis::DAY].map(|at| {
+            let early = ScheduleFailure { code: Some(NOT_DUE), ..ScheduleFailure::new("early") };
+            retries.note(Millis(at), 16 * 86_400, [(id.clone(), early)].into(), true).len()
+        });
+        assert_eq!(overdue, [0, 0, 1]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use super::fixtures::{COORDINATOR, cluster, genesis, key, node, record};
 use super::{dealers::Dealers, estate::Estate};
 use crate::{state::State, timing};
+use quorate_ceremony::SurveyAnswer;
 use quorate_rpc::{
     Class, MAX_REQUEST_BYTES, Server,
     v1::{step_result::Outcome, *},
@@ -30,6 +31,8 @@ pub(crate) enum Behaviour {
     Denies,
     /// Holds no order, and fails whenever it is brought one.
     DropsOrders,
+    /// Reports the key's birth in a survey, and refuses to prepare with this code.
+    Refuses(u16),
     /// Is one of many nodes with many keys.
     Among(&'static Estate),
     /// Keeps papers, and deals its share to custodians.
@@ -51,7 +54,7 @@ pub(super) fn start_dealers(dealers: &'static Dealers) -> Arc<State> {
     start_all([Behaviour::Deals(dealers); 3], &[])
 }
 
-pub(super) fn start_all(behaviours: [Behaviour; 3], names: &[String]) -> Arc<State> {
+pub(crate) fn start_all(behaviours: [Behaviour; 3], names: &[String]) -> Arc<State> {
     let listeners = [(); 3].map(|()| quorate_rpc::listen(([127, 0, 0, 1], 0).into()).unwrap());
     let cluster = cluster(listeners.each_ref().map(|port| port.local_addr().unwrap().port()));
     for ((index, listener), behaviour) in (1..).zip(listeners).zip(behaviours) {
@@ -299,10 +302,19 @@ service! {
 service! {
     ceremony_server::Ceremony;
     order(StepRequest) -> StepResponse = |_, _| step(Outcome::Done(Vec::new()));
-    survey(StepRequest) -> StepResponse = |mock, _| step(Outcome::Done(vec![mock.index]));
-    prepare(StepRequest) -> StepResponse = |_, _| {
-        let code = quorate_ceremony::fault::NOT_DUE.into();
-        step(Outcome::Fault(StepFault { code, ..Default::default() }))
+    survey(StepRequest) -> StepResponse = |mock, _| {
+        let birth = Some(record(&mock.genesis()));
+        step(Outcome::Done(match mock.behaviour {
+            Behaviour::Refuses(_) => SurveyAnswer { birth, ..Default::default() }.to_bytes(),
+            _ => vec![mock.index],
+        }))
+    };
+    prepare(StepRequest) -> StepResponse = |mock, _| {
+        let code = match mock.behaviour {
+            Behaviour::Refuses(code) => code,
+            _ => quorate_ceremony::fault::NOT_DUE,
+        };
+        step(Outcome::Fault(StepFault { code: code.into(), ..Default::default() }))
     };
     deal(StepRequest) -> StepResponse;
     receive(StepRequest) -> StepResponse;
