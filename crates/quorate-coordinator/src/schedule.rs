@@ -4,8 +4,6 @@
 mod completions;
 mod early;
 mod ends;
-#[cfg(test)]
-mod lies;
 mod list;
 mod overdue;
 mod publication;
@@ -420,6 +418,8 @@ fn retry(every: u32) -> Millis {
 
 #[cfg(test)]
 mod tests {
+    mod lies;
+
     use super::*;
     use crate::tests::{
         fixtures::*,

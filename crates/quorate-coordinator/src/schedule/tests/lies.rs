@@ -1,6 +1,6 @@
 //! Tests that fewer than `t` nodes can neither end a schedule nor excuse a missed ceremony.
 
-use super::*;
+use super::super::*;
 use crate::{
     state::State,
     tests::{
