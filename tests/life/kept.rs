@@ -1476,6 +1476,12 @@ fn a_client_is_frozen_between_confirmations() {
     passes("frozen-between-confirmations");
 }
 
+#[test]
+#[ignore = "long"]
+fn a_plan_whose_key_another_has_created_is_closed() {
+    passes("plan-after-overtaken-creation");
+}
+
 fn passes(name: &str) {
     run::replay(&kept_steps().join(format!("{name}.steps")), 0);
 }

@@ -55,6 +55,8 @@ pub(crate) struct Details {
     pub(crate) cause: Option<Box<Diagnostic>>,
     /// For a plan that has failed in part: what waits, and what is not done.
     pub(crate) plan: Option<Box<Value>>,
+    /// Whether another order has taken the place of the one that failed, so that no retry helps.
+    pub(crate) is_stale: bool,
 }
 
 impl Failure {
@@ -175,7 +177,8 @@ impl From<quorate_client::ssh_agent::AgentError> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let cause = Some(Box::new(error.diagnostic()));
-        let details = Details { nodes: nodes(&error), advice: help(&error), cause, plan: None };
+        let details =
+            Details { nodes: nodes(&error), advice: help(&error), cause, ..Details::default() };
         let code = match &error {
             Error::Io { error, .. } if error.kind() == ErrorKind::BrokenPipe => code::UNREAD,
             error => error.exit_code(),

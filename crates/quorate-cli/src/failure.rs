@@ -76,7 +76,11 @@ impl From<error::Failure> for Failure {
 
 impl From<Failure> for error::Failure {
     fn from(Failure { message, code, details: Details { nodes, advice } }: Failure) -> Self {
-        Self { message, code, details: error::Details { nodes, advice, cause: None, plan: None } }
+        Self {
+            message,
+            code,
+            details: error::Details { nodes, advice, ..error::Details::default() },
+        }
     }
 }
 

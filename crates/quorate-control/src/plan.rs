@@ -109,6 +109,12 @@ impl Plan {
         steps(self.proposed())
     }
 
+    /// Returns whether the nodes are known to hold every decision that the file needs.
+    #[must_use]
+    pub fn is_carried_out(&self, snapshot: &Snapshot) -> bool {
+        self.items.is_empty() && snapshot.doubts.is_empty()
+    }
+
     /// Returns whether the proposal takes something away without waiting for anything else.
     #[must_use]
     pub fn restricts(&self) -> bool {

@@ -11,6 +11,7 @@ mod mandates;
 mod mistakes;
 mod newcomer;
 mod outages;
+mod overtaken;
 mod pairs;
 mod refresh;
 mod rollback;

@@ -18,7 +18,8 @@ use quorate_types::{NodeIndex, Roster, layer::MAX_LAYERED_COMMITTEE};
 
 impl From<OrderingError> for Failure {
     fn from(error: OrderingError) -> Self {
-        match error {
+        let is_stale = error.is_stale();
+        let mut failure = match error {
             OrderingError::Call(error) | OrderingError::NotProposed(error) => error.into(),
             OrderingError::Agent(error) => error.into(),
             OrderingError::Order(error) => error.into(),
@@ -30,7 +31,9 @@ impl From<OrderingError> for Failure {
             | OrderingError::NotSpread
             | OrderingError::NotEnforced => Self::with_code(code::NO_QUORUM, error),
             _ => Self::new(error),
-        }
+        };
+        failure.details.is_stale = is_stale;
+        failure
     }
 }
 

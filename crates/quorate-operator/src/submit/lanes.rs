@@ -63,7 +63,7 @@ impl Ordering<'_> {
         let lanes: VecDeque<_> =
             lanes(orders)?.into_iter().map(|lane| (lane.0.clone(), lane)).collect();
         let operator = self.operator.for_batch();
-        let step = |(key, orders)| self.spawn_lane(&operator, key, orders);
+        let step = |(key, orders)| self.spawn_lane(&operator, key, orders, Repeated::Skip);
         let progress = |progress| (self.batch_progress)(progress);
         let batch = run_batch(lanes, at_once, |lane: &Lane| lane.done > 0, step, progress).await;
         let mut state = match batch.failed.len() {
@@ -98,10 +98,11 @@ impl Ordering<'_> {
         operator: &Operator,
         key: String,
         orders: Vec<SignedOrder>,
+        repeated: Repeated,
     ) -> Result<Lane, (Option<Hash>, OrderingError)> {
         // A task for each lane spreads the verification over the cores.
         let (sender, notices) = mpsc::channel();
-        let lane = tokio::spawn(run_lane(operator.for_task(), key, orders, sender)).await;
+        let lane = tokio::spawn(run_lane(operator.for_task(), key, orders, repeated, sender)).await;
         notices.try_iter().for_each(|notice| self.admin.notice(notice));
         lane.map_err(|panic| (None, Error::Ceremony(panic.to_string()).into()))?
     }
@@ -112,6 +113,7 @@ async fn run_lane(
     operator: Operator,
     key: String,
     orders: Vec<SignedOrder>,
+    repeated: Repeated,
     notices: mpsc::Sender<Notice>,
 ) -> Result<Lane, (Option<Hash>, OrderingError)> {
     let forward = |notice: &Notice| drop(notices.send(notice.clone()));
@@ -129,7 +131,7 @@ async fn run_lane(
     // Later orders of the key follow the earlier ones, so a failure ends the lane.
     for (position, order) in orders.iter().enumerate() {
         let hash = Some(order_hash(operator.cluster().fingerprint(), &order.0.body));
-        lane.state = lane.state.and(match ordering.deliver_order(order, Repeated::Skip).await {
+        lane.state = lane.state.and(match ordering.deliver_order(order, repeated).await {
             Ok((State::Incomplete(error), _)) => return Err((hash, error)),
             Ok((State::Stalled(_), _)) => return Err((hash, AdminError::NotMoved.into())),
             Ok((state, result)) => {

@@ -18,6 +18,9 @@ use quorate_types::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Repeated {
     Skip,
+    /// It is skipped too. A creation is stale if another order has created its key: the ceremony would
+    /// blame an offline node, whose return does not help.
+    InPlan,
     /// If it has a schedule, the shares move again.
     Submit,
 }
@@ -61,7 +64,7 @@ impl Ordering<'_> {
         repeated: Repeated,
     ) -> Result<(State, Option<CarriedOut>), OrderingError> {
         let order = self.admin.verify(signed).await?;
-        if repeated == Repeated::Skip && self.is_carried_out(&order).await? {
+        if repeated != Repeated::Submit && self.is_carried_out(&order, repeated).await? {
             return Ok((State::InEffect, None));
         }
         self.admin.admit(&order).await.map_err(|error| match error {
@@ -124,18 +127,27 @@ impl Ordering<'_> {
         State::Incomplete(OrderingError::Shortfall { order: order.hash(), holders, cancels, cause })
     }
 
-    async fn is_carried_out(&self, order: &VerifiedOrder) -> Result<bool, Error> {
+    async fn is_carried_out(
+        &self,
+        order: &VerifiedOrder,
+        repeated: Repeated,
+    ) -> Result<bool, OrderingError> {
         // Orders without a ceremony are idempotent, so they are simply submitted.
         let Some((name, version)) = epoch_of(&order.order().action) else { return Ok(false) };
         match self.operator.version_in_force(name, version).await {
             // A later reshare replaces the epoch's order, so the creating order is checked too.
             Ok(key) => {
-                Ok([key.verified().order().hash(), key.epoch().order().hash()]
-                    .contains(&order.hash()))
+                let creation = key.verified().order().hash();
+                let is_done = [creation, key.epoch().order().hash()].contains(&order.hash());
+                if !is_done && repeated == Repeated::InPlan && order.create_key().is_some() {
+                    let reason = format!("order {} has created key {name}", creation.short());
+                    return Err(AdminError::Stale(reason).into());
+                }
+                Ok(is_done)
             }
             // The order may be the one that creates the key.
             Err(error) if error.is_key_unseen() => Ok(false),
-            Err(error) => Err(error),
+            Err(error) => Err(error.into()),
         }
     }
 }

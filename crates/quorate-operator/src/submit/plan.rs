@@ -73,7 +73,8 @@ impl Ordering<'_> {
     }
 
     /// Delivers each decision whose needs are met. One that fails or cools off stops only those that
-    /// depend on it, and a repeated call continues with them.
+    /// depend on it, and a repeated call continues with them. The plan's failure is
+    /// [stale](OrderingError::is_stale) only if all its failures are.
     pub(super) async fn deliver_plan(&self, steps: &[PlanStep]) -> Outcome {
         let cluster = self.operator.cluster();
         let decided = Papers::Plan(steps.to_vec()).steps(&cluster);
@@ -100,10 +101,7 @@ impl Ordering<'_> {
                     State::Waiting(_) | State::Unproven => Progress::Waiting,
                     State::Proposed | State::Stalled(_) | State::Incomplete(_) => Progress::Failed,
                 };
-                // The first failure is the one to report, since restrictions come first.
-                if !matches!(state, State::Incomplete(_)) {
-                    state = state.and(own);
-                }
+                state = reported(state, own);
             }
         }
         let all = decided.iter().flat_map(|step| &step.decisions).zip(progress);
@@ -131,8 +129,8 @@ impl Ordering<'_> {
         let at_once =
             if papers.each_order().any(|o| o.action.client().is_some()) { 1 } else { KEYS_AT_ONCE };
         let deliver = |at: usize| async move {
-            let lane =
-                self.spawn_lane(self.operator, String::new(), vec![orders[at].clone()]).await;
+            let own = vec![orders[at].clone()];
+            let lane = self.spawn_lane(self.operator, String::new(), own, Repeated::InPlan).await;
             lane.map(|lane| (at, lane.state)).map_err(|(_, error)| (at, State::Incomplete(error)))
         };
         let ready = ready.into_iter().map(|at| (String::new(), at)).collect();
@@ -171,6 +169,20 @@ impl Review {
         {
             pending.stage = Stage::Stale(format!("{reason}; quorate apply makes a new plan"));
         }
+    }
+}
+
+/// Returns the state of a plan after its next decision. The first failure is the one to report, since
+/// restrictions come first. A stale order may have lost its purpose, so it hides no other failure.
+fn reported(plan: State, next: State) -> State {
+    match (plan, next) {
+        (State::Incomplete(first), State::Incomplete(next))
+            if first.is_stale() && !next.is_stale() =>
+        {
+            State::Incomplete(next)
+        }
+        (failed @ State::Incomplete(_), _) => failed,
+        (plan, next) => plan.and(next),
     }
 }
 

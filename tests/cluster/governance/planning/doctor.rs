@@ -11,7 +11,7 @@ fn subjects(report: &Value, severity: &str) -> Vec<String> {
     subjects
 }
 
-fn backup(cluster: &Cluster) -> String {
+pub(super) fn backup(cluster: &Cluster) -> String {
     let cards = [("dave", "CH"), ("erin", "IS"), ("frank", "NZ")].map(|(name, place)| {
         let card = cluster.home(&format!("{name}.card")).display().to_string();
         let line = format!("custodian keygen --name {name} --jurisdiction {place} --out {card}");

@@ -108,7 +108,8 @@ pub(crate) async fn take(
             _ => Ok(Report::new("done", json!({ "done": true }))),
         },
     };
-    report.map_err(|failure| match retry.filter(|_| failure.code != code::WAITING) {
+    let may_pass = |failure: &Failure| failure.code != code::WAITING && !failure.details.is_stale;
+    report.map_err(|failure| match retry.filter(|_| may_pass(&failure)) {
         Some(id) => {
             failure.reworded(|why| format!("{why}; `quorate order approve {id}` tries again"))
         }

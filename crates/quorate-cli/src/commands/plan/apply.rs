@@ -148,12 +148,10 @@ async fn resume<'a>(
         let Some(plan) = comparison.matching().filter(|plan| plan.is_signed()).last() else {
             break;
         };
-        // Another plan may have done the rest, and this one's orders would then be refused.
+        // Another plan may have done the rest, and this one's orders would then be refused. While a node
+        // is silent, only the submission shows whether the plan's restrictions have their proof.
         let snapshot = comparison.snapshot();
-        if comparison.plan.items.is_empty()
-            && snapshot.doubts.is_empty()
-            && snapshot.silent.is_empty()
-        {
+        if comparison.plan.is_carried_out(snapshot) && snapshot.silent.is_empty() {
             ordering(operator).close(plan).await;
             (comparison, failure) = (compare(operator, source).await?, None);
             continue;
@@ -169,7 +167,14 @@ async fn resume<'a>(
             .await
             .err();
         let own = plan.papers.hashes(&operator.cluster());
-        comparison = compare(operator, source).await?;
+        let mut after = compare(operator, source).await?;
+        let is_carried_out = after.plan.is_carried_out(after.snapshot());
+        if failure.take_if(|failure| failure.details.is_stale && is_carried_out).is_some() {
+            eprintln!("note: other orders have done the rest of plan {}", plan.short_id());
+            ordering.close(plan).await;
+            after = compare(operator, source).await?;
+        }
+        comparison = after;
         // Meanwhile a wait may have ended, or a coordinator may have submitted a due order of the plan.
         let is_final = |failure: &Failure| match failure.code {
             code::WAITING => comparison.snapshot().cooling().any(|d| own.contains(&d.stamp.order)),
@@ -227,7 +232,8 @@ async fn reject(comparison: &Comparison<'_>, plans: Vec<&Pending>) {
 }
 
 fn is_outage(comparison: &Comparison<'_>, failure: &Failure) -> bool {
-    failure.code == code::NO_QUORUM || !comparison.snapshot().silent.is_empty()
+    !failure.details.is_stale
+        && (failure.code == code::NO_QUORUM || !comparison.snapshot().silent.is_empty())
 }
 
 /// Reports a cluster for which there is nothing to propose.
