@@ -8,10 +8,10 @@ use crate::Cluster;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};
 use quorate_board::call::Call;
-use quorate_client::Home;
+use quorate_client::{Home, internal::PROBE_TIMEOUT};
 use quorate_crypto::{PublicKey, envelope::Cost};
 use quorate_rpc::{
-    BoxFuture, Channel, Class, DialOptions, Dialer, Peer, Server,
+    BoxFuture, Channel, Class, Deadline, DialOptions, Dialer, Peer, Server,
     v1::{
         BoardRequest, BoardResponse,
         board_client::BoardClient,
@@ -284,7 +284,9 @@ impl Relay {
             return Err(Status::unimplemented("a stream would hide its calls from the tap"));
         }
         let mut round = None;
-        self.script.send_modify(|script| round = script.arrive(service, method));
+        if !is_probe(method, request.headers()) {
+            self.script.send_modify(|script| round = script.arrive(service, method));
+        }
         if let Some(round) = round {
             let _held = Held { script: &self.script, round, method };
             let _ = self.script.subscribe().wait_for(|script| script.is_complete(round)).await;
@@ -352,6 +354,12 @@ impl Relay {
         }
         Ok(Response::from_parts(head, whole_body(answer, trailers)))
     }
+}
+
+/// Returns whether a call only asks if the coordinator is reachable. The same probe goes to the roster's
+/// address, and the first answer cancels the other. So a tap may never see it, and cannot count it.
+fn is_probe(method: &str, headers: &HeaderMap) -> bool {
+    method == "GetRoster" && Deadline::stated(headers).is_some_and(|limit| limit <= PROBE_TIMEOUT)
 }
 
 fn whole_body(data: Bytes, trailers: Option<HeaderMap>) -> Body {

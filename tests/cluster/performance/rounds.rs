@@ -124,14 +124,10 @@ fn changes(cluster: &Cluster, tap: &Tap, gateway: &Transit) {
     let table = fs::read_to_string("cluster/performance/rounds.txt").unwrap();
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let (words, rounds) = line.split_once(" =>").unwrap();
-        let action = || match words.strip_prefix("POST ") {
+        tap.expect(rounds, || match words.strip_prefix("POST ") {
             Some(path) => drop(gateway.post(path, &json!({}))),
             None => drop(ok(&cluster.operator(&words.split(' ').collect::<Vec<_>>()))),
-        };
-        // On a loaded machine the status can give its probe up unsent. Any one pass proves the rounds.
-        if words != "cluster status" || (0..3).all(|_| tap.attempt(rounds, action).is_err()) {
-            tap.expect(rounds, action);
-        }
+        });
     }
 }
 
