@@ -107,6 +107,7 @@ def test_failed_start_leaves_nothing(tmp_path: Path) -> None:
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.large
 def test_manuals_go_test_passes(tmp_path: Path) -> None:
     [source] = blocks((ROOT / "docs/guides/testing.md").read_text(), "go")
     (tmp_path / "app_test.go").write_text(source)

@@ -144,6 +144,7 @@ class Stack:
         return run(*shlex.split(line), stdin=b"yes\n", cwd=self.path, env=env).stdout.decode()
 
 
+@pytest.mark.large
 def test_opentofu_moves_remote_states_as_the_manual_says(cluster: Cluster, postgres: Postgres) -> None:
     program("tofu")
     key, other = cluster.create_key("wrap"), cluster.create_key("wrap")

@@ -10,7 +10,7 @@ fn advice_ends_a_schedule_that_recovery_skipped() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn a_forbidden_schedule_stops_no_move() {
     passes("forbidden");
 }
@@ -64,19 +64,19 @@ fn rsa_ciphertexts_outlast_renewal_and_restore() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn refresh_rule_completes_a_holders_key() {
     passes("holder-completed");
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn holders_key_awaits_an_ordered_repair() {
     passes("holder-repaired");
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn veto_of_a_move_stops_its_schedule() {
     passes("vetoed-move");
 }
@@ -88,7 +88,7 @@ fn veto_of_a_move_stops_a_rescued_schedule() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn mandate_follows_a_renewal_without_waiting() {
     passes("renewed-mandate");
 }
@@ -142,7 +142,7 @@ fn plans_work_after_a_removed_schedule() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn backup_of_no_key_is_not_safe() {
     passes("empty-backup");
 }
@@ -1358,7 +1358,7 @@ fn a_schedule_goes_on_after_a_failed_repair() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn a_new_version_has_the_ordered_threshold() {
     passes("rotation-keeps-terms");
 }

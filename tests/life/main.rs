@@ -52,7 +52,7 @@ fn replay() {
 
 /// Runs the generator on the model alone, so that a change of its weights cannot starve a pair.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn a_soak_brings_each_decision_to_each_event() {
     let mut total = Coverage::default();
     for seed in 0..400 {

@@ -19,7 +19,7 @@ fn lives_reach_each_delicate_situation() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn trouble_comes_between_the_stages() {
     reach(FIRST_STAGED, staged_situations);
 }
@@ -31,7 +31,7 @@ fn single_circumstances_decide() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn new_shares_meet_outages_and_demands() {
     reach(FIRST_STAGED, rotation_situations);
 }

@@ -59,7 +59,7 @@ fn damaged_disks_are_found_while_nodes_serve() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn schedules_repair_rotten_disks_and_missing_shares() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");

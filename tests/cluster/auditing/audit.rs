@@ -20,7 +20,7 @@ use std::{fs, process::Output, time::Duration};
 const SETTLED: Duration = Duration::from_secs(120);
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci"]
+#[ignore = "long"]
 async fn honest_use_raises_no_alarm() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));

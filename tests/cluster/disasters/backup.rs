@@ -173,7 +173,7 @@ fn generations_are_started_checked_and_destroyed() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn parts_agree_with_the_whole_whatever_is_lost() {
     let (cluster, desk) = (Cluster::of(3).threshold(2).start(), Desk::new());
     ["a", "b"].iter().for_each(|key| cluster.key(key));
@@ -273,7 +273,7 @@ fn orders_need_signers_and_every_node() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn destroyed_key_is_in_no_later_generation() {
     let (cluster, desk) = (Cluster::of(3).threshold(2).start(), Desk::new());
     ok(&cluster.operator(&["key", "create", "gone", "--quick-deletion"]));

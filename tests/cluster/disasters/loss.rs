@@ -69,7 +69,7 @@ fn silent_nodes_are_skipped_while_a_quorum_remains() {
 /// Clients that die in the middle of a request: what they began is finished and logged, and no
 /// node keeps anything for them.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn clients_that_are_killed_leave_nothing_under_way() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -137,7 +137,7 @@ fn in_flight(address: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn key_below_its_threshold_is_reported_lost() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");

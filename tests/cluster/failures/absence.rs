@@ -42,7 +42,7 @@ fn key_outlives_cancelled_deletion_that_two_nodes_missed() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn deletion_reaches_node_that_was_away_for_weeks() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("payroll");

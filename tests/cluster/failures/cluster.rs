@@ -180,7 +180,7 @@ fn key_creation_waits_for_every_member() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn logs_at_trace_level_hold_no_secret() {
     let mut cluster = Cluster::of(3).threshold(2).trace_coordinator().start();
     for index in 1..=3 {

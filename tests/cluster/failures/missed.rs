@@ -33,7 +33,7 @@ fn status(cluster: &Cluster, key: &str) -> (u64, Vec<u64>) {
 /// Each order is dead before the next one is given, so that nothing of the chain can be taken by
 /// its own age.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn node_that_missed_twenty_refreshes_carries_a_quorum() {
     let mut cluster = Cluster::of(4).threshold(2).clocks().start();
     cluster.key("demo");
@@ -81,7 +81,7 @@ fn next_move(cluster: &Cluster, before: u64, in_service: &[u64]) -> u64 {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn schedule_goes_on_after_wrong_clocks() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("demo");

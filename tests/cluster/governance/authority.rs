@@ -69,7 +69,7 @@ fn remove_operator_behind(cluster: &mut Cluster, away: &[u16]) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn removed_operators_grant_is_never_built_on() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -109,7 +109,7 @@ fn removed_operators_grant_is_never_built_on() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn nobody_encrypts_to_a_removed_operators_version() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -387,7 +387,7 @@ fn version_that_was_never_created_needs_no_further_node() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn revocation_that_a_catch_up_missed_still_spreads() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -683,7 +683,7 @@ fn reports_show_access_through_groups() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn three_operators_approve_side_by_side_and_seal() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let propose = |by: &str, line: &str, file: &str| {

@@ -131,7 +131,7 @@ fn forks(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn retries_converge_and_a_rival_has_a_remedy() {
     let cluster = &mut Cluster::of(5).threshold(3).start();
     cluster.key("old");
@@ -195,7 +195,7 @@ fn tie(nodes: u16) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn one_more_attempt_ends_any_split() {
     let cluster = &mut Cluster::of(5).threshold(3).start();
     let create = |key: &str| format!("key create {key} --client client");

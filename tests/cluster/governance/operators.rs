@@ -45,7 +45,7 @@ fn is_settled(cluster: &Cluster, key: &str) {
 /// Two orders made of one state: the first that arrives goes through, the other one is brought
 /// to no node, and the key's chain has not forked.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn one_of_two_concurrent_rotations_wins() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -83,7 +83,7 @@ fn one_of_two_concurrent_rotations_wins() {
 
 /// The commands as people type them, which read the chain and order at whatever moment.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn concurrent_rotations_never_mix_epochs() {
     let cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
@@ -167,7 +167,7 @@ pub(crate) fn forge(
 
 /// What a command would not make, an operator can still sign: every node refuses it on its own.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn unfitting_signed_order_changes_nothing() {
     let cluster = Cluster::of(5).threshold(3).start();
     for key in ["demo", "other"] {

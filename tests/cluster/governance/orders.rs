@@ -34,7 +34,7 @@ fn identity_of<'a>(shown: &'a str, text: &str) -> &'a str {
 /// A co-signer has never used the key, or has seen it long ago: what is before is asked of the
 /// nodes. Of a replaced node the identities are told, though the index stays.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn signers_see_changes_to_the_current_epoch() {
     let mut cluster = Cluster::of(6).threshold(3).operators(3).start();
     let order = path(&cluster, "order");

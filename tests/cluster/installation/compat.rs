@@ -228,7 +228,7 @@ fn stored_things_open_a_day_later() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stored_things_open_after_400_days() {
     let cluster = Cluster::of(4).open_pack(RELEASE, 400 * DAY);
     all_is_there(&cluster);
@@ -439,7 +439,7 @@ fn stored_vetoes_waits_and_rollbacks_hold() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn reader_is_not_denied_after_a_restart() {
     let mut cluster = Cluster::of(4).open_pack(WITH_PLANS, DAY / 2);
     let file = path(&cluster, "cluster.toml");

@@ -165,7 +165,7 @@ fn ok_text(out: &Output) -> String {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn node_of_another_major_version_is_named() {
     let mut cluster = Cluster::of(4).threshold(3).start();
     cluster.key("demo");

@@ -94,7 +94,7 @@ fn killed_apply_resumes_with_the_remaining_keys() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn apply_resumes_after_its_coordinator_is_killed() {
     let (mut cluster, sealed) = with_a_replaced_node();
     let mut log = cluster.tail("coordinator");

@@ -15,7 +15,7 @@ const NO_QUORUM: i32 = 4;
 const ATTENTION: i32 = 6;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn needed_holder_cannot_leave_by_mistake() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
@@ -53,7 +53,7 @@ fn needed_holder_cannot_leave_by_mistake() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn quarantined_nodes_count_in_no_report() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -114,7 +114,7 @@ fn a_key_becomes_hybrid_and_stays_so() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn a_rule_and_a_mandate_make_keys_hybrid() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let give = "mandate give shop/ --client client --quota 9";
@@ -153,7 +153,7 @@ fn a_rule_and_a_mandate_make_keys_hybrid() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn nodes_refuse_a_schedule_from_before_the_key_became_hybrid() {
     let cluster = &Cluster::of(5).threshold(2).operators(3).clocks().start();
     let risks = "--danger-concentrated --acknowledge-fragile";
@@ -216,7 +216,7 @@ fn earlier_programs_are_shown_nothing_hybrid() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn everybody_who_was_given_a_seat_counts() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
     order(cluster, "key create k --committee 1,2,3 --client client");

@@ -232,7 +232,7 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn receipts_go_by_the_holders_and_not_by_their_places() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     let run =
@@ -293,7 +293,7 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn one_version_is_destroyed_and_the_key_lives_on() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
@@ -362,7 +362,7 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn version_is_not_destroyed_while_a_quorum_keeps_it() {
     let mut cluster = Cluster::of(5).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
@@ -389,7 +389,7 @@ fn version_is_not_destroyed_while_a_quorum_keeps_it() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn destruction_at_a_majority_proves_no_deletion() {
     let mut cluster = Cluster::of(5).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
@@ -424,7 +424,7 @@ fn destruction_at_a_majority_proves_no_deletion() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn destruction_is_unproven_if_its_holders_have_left() {
     let mut cluster = Cluster::of(5).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));

@@ -231,7 +231,7 @@ fn order_shows_joining_and_leaving_nodes_before_signing() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn new_version_keeps_the_allowed_absences() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     let run = |cluster: &Cluster, line: &str| cluster.operator(&Vec::from_iter(line.split(' ')));

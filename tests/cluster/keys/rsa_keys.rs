@@ -10,7 +10,7 @@ use std::io::{BufRead, BufReader};
 const SIGNS: &str = "client sign --key old message | cmp - expected";
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn rsa_keys_survive_every_move() {
     if !is_installed("openssl") {
         return;

@@ -172,7 +172,7 @@ fn schedules_wait_until_a_retired_member_is_replaced() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn versions_to_come_are_refreshed_or_reported() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     for (key, option) in [("plain", &[][..]), ("demo", &["--refresh-every", "1h"])] {
@@ -205,7 +205,7 @@ fn versions_to_come_are_refreshed_or_reported() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn pending_deletion_pauses_rotations_but_not_refreshes() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     for key in ["kept", "leaving"] {
@@ -249,7 +249,7 @@ fn repeated_command_schedules_only_later_keys_and_versions() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn late_versions_are_published_for_a_whole_interval() {
     const HOUR: Duration = Duration::from_secs(3600);
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();

@@ -73,7 +73,7 @@ fn is_shown_as_imported(cluster: &Cluster, key: &str) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn imported_ed25519_key_keeps_its_public_key() {
     let cluster = Cluster::of(5).threshold(3).start();
     let public = *IdentityKey::from_seed(&SEED).public().as_bytes();
@@ -124,7 +124,7 @@ fn imported_ed25519_key_keeps_its_public_key() {
 
 /// One dealer, its owner: what wraps is sealed to no public key, so that nothing but the shares opens it.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn imported_wrap_key_survives_a_refresh() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     let mut scalar = [0x23; 32];
@@ -217,7 +217,7 @@ fn same_command_finishes_a_killed_import() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn key_shows_its_rights_and_their_order() {
     let cluster = Cluster::of(5).threshold(3).start();
     let show = |args: &[&str]| json(&cluster.client(&[&["--output", "json"], args].concat(), b""));
@@ -350,7 +350,7 @@ fn take_over(cluster: &mut Cluster, nodes: &[u16]) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn export_names_wrong_share_and_succeeds_without_it() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     ok(&cluster.operator(&["key", "create", "vault", "--exportable", "--client", "client"]));
@@ -399,7 +399,7 @@ fn export_names_wrong_share_and_succeeds_without_it() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn ecdsa_keys_leave_as_they_were_imported() {
     let cluster = Cluster::of(5).threshold(3).start();
     let key_file = path(&cluster, "operator-1", "recipient.key");

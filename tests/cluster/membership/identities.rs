@@ -9,7 +9,7 @@ const DAY: u64 = 86_400;
 const ATTENTION: i32 = 6;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn copies_count_until_their_renewal_is_closed() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("demo");

@@ -95,7 +95,7 @@ fn new_node_joins_and_the_roster_survives_restarts() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn replaced_node_identity_is_refused() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     for name in ["one", "two", "elsewhere"] {
@@ -142,7 +142,7 @@ fn replaced_node_identity_is_refused() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn removed_node_erases_and_moved_node_is_found() {
     let mut cluster = Cluster::of(6).threshold(3).start();
     cluster.key("demo");

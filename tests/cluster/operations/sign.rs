@@ -152,7 +152,7 @@ fn only_the_newest_version_signs() {
 /// Nodes are killed and started again while a client signs: no signature is wrong, and no nonce of
 /// an earlier start is of use.
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn signatures_go_on_while_nodes_start_again() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     key_that_signs(&cluster);

@@ -138,7 +138,7 @@ async fn race(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn keys_outlast_their_signers_and_a_restore() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     let give = "mandate give pods/ --group pods --quota 9";

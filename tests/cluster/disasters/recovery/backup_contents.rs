@@ -15,7 +15,7 @@ const BOB: &str = "operator-2";
 const VERIFICATION: i32 = 5;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn restore_has_exactly_the_freezes_in_force() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     order(&cluster, "key create files --client client");

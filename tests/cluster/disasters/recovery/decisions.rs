@@ -14,7 +14,7 @@ const BOB: &str = "operator-2";
 const REFUSED: i32 = 3;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn restore_keeps_exactly_what_was_in_effect() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let [files, vetoed, living, frozen] = ["files", "vetoed", "living", "frozen"].map(|key| {

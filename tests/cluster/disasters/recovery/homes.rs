@@ -26,7 +26,7 @@ const REFUSED: i32 = 3;
 const VERIFICATION: i32 = 5;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn older_backup_is_refused_and_keeps_what_its_signers_have_signed() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let [open, frozen, ruled, halted] = ["open", "frozen", "ruled", "halted"].map(|key| {

@@ -16,7 +16,7 @@ const LOSING: &str = "--accept-lost-keys";
 const FRAGILE: &str = "--threshold 3 --acknowledge-fragile";
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn lost_keys_keep_their_names_and_return() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let [files, payroll, reused] = populate(&cluster);

@@ -29,7 +29,7 @@ fn start_from_old_copies_loses_no_key() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn cold_backup_behind_the_pins_comes_back() {
     let (mut cluster, ciphertext) = cluster_with_data(3, 2);
     while_stopped(&mut cluster, |cluster, home| copy(cluster, home, &format!("{home}.cold")));
@@ -53,7 +53,7 @@ fn cold_backup_behind_the_pins_comes_back() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn three_cold_disks_return_without_a_coordinator() {
     let (mut cluster, ciphertext) = cluster_with_data(5, 3);
     copy_while_stopped(&mut cluster, &[3, 4, 5], "cold");

@@ -18,7 +18,7 @@ const BOB: &str = "operator-2";
 const OTHER_PROVIDER: &str = "has node 1 as an own node, and its successor has another provider";
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn recovery_keeps_own_nodes_with_their_owner() {
     let mut cluster = Cluster::of(4).threshold(3).operators(3).start();
     order(&cluster, "key create files --client client");

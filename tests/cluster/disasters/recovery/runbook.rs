@@ -42,7 +42,7 @@ fn every_command_is_on_some_route() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn one_lost_disk_needs_no_recovery() {
     let (mut cluster, ciphertext) = cluster_with_data();
     cluster.kill(3);
@@ -77,7 +77,7 @@ fn bad_release_needs_only_a_restart() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn older_copies_replace_three_lost_disks() {
     let (mut cluster, ciphertext) = cluster_with_data();
     restrictions::restrict(&cluster);

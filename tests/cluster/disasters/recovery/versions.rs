@@ -9,7 +9,7 @@ use quorate_tests::{Cluster, eventually, ok};
 const OPERATOR: &str = "operator-1";
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn destroyed_version_is_missed_by_nothing_and_stays_out() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let order = |cluster: &Cluster, line: &str| ok(&quorate(cluster, OPERATOR, line));

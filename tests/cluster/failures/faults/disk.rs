@@ -119,7 +119,7 @@ fn fill(file: &Path, mebibytes: u32) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn full_disk_suspends_node_until_space_returns() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.stop(1);

@@ -71,7 +71,7 @@ fn with_one_to_starve() -> (Cluster, Vec<u8>) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn node_short_of_threads_serves_or_explains() {
     let (mut cluster, sealed) = with_one_to_starve();
     let fault = Fault::none_yet();

@@ -47,7 +47,7 @@ fn veto_spreads_from_one_node(cluster: &mut Cluster, user: &str, skew: i64) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn veto_fits_after_made_up_ones_and_a_postdated_end() {
     let mut cluster = locked();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -79,7 +79,7 @@ fn veto_fits_after_made_up_ones_and_a_postdated_end() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn wrong_clock_blocks_no_veto() {
     let mut cluster = locked();
     veto_spreads_from_one_node(&mut cluster, "dan", 60 * MINUTE);

@@ -82,7 +82,7 @@ fn who_owns_omits_what_a_vetoed_order_has_withdrawn() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn one_grant_ends_many_forks_at_late_nodes_too() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let grant = |cluster: &Cluster, user: &str| {
@@ -166,7 +166,7 @@ fn members(cluster: &Cluster) -> String {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn vetoed_join_stays_out_if_only_its_node_answers() {
     let (mut cluster, join) = join_at_one_node();
     let vetoed = carol(&cluster, &["order", "veto", &join]);
@@ -180,7 +180,7 @@ fn vetoed_join_stays_out_if_only_its_node_answers() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
     let (cluster, join) = join_at_one_node();
     let vetoed = carol(&cluster, &["order", "veto", "--all"]);
@@ -220,7 +220,7 @@ fn repeated_join() -> (Cluster, String) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn repeated_join_is_no_base_and_its_short_id_vetoes_it() {
     let (cluster, _) = repeated_join();
     assert!(!members(&cluster).contains("ann"), "{}", members(&cluster));
@@ -236,7 +236,7 @@ fn repeated_join_is_no_base_and_its_short_id_vetoes_it() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn order_that_repeats_a_vetoed_join_waits_again() {
     let (cluster, file) = repeated_join();
     let removal = announced(&cluster, &cluster.operator(&["order", "submit", &file]));

@@ -11,7 +11,7 @@ use std::{
 };
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn every_kind_is_listed_shown_exported_and_flagged() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let start_backups = appoint_custodians(&cluster);

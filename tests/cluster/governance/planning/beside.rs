@@ -33,7 +33,7 @@ fn plan_shows_what_other_versions_gain_and_lose() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn key_that_cannot_be_made_holds_up_no_loss_and_is_not_made_unasked() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     let head = format!("[defaults]\nthreshold = 2\n{}", clients(cluster, &["shop"]));

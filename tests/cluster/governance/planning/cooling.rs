@@ -24,7 +24,7 @@ fn changes(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn gains_wait_and_losses_act_at_once() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     let names = ["a", "b", "c", "d", "e"];

@@ -53,7 +53,7 @@ fn unprotected_cluster_is_not_safe(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn doctor_names_risks_and_readers_only_read() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     unprotected_cluster_is_not_safe(cluster);
@@ -116,7 +116,7 @@ fn finding(cluster: &Cluster, home: &str, code: &str) -> Option<Value> {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn doctor_sees_forks_and_vetoed_plans() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
     let rival = cluster.home("rival").display().to_string();

@@ -34,7 +34,7 @@ fn create_without_a_node(cluster: &mut Cluster, name: &str) -> String {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn missing_share_awaits_a_repair_or_the_rule() {
     let cluster = &mut Cluster::of(5).operators(3).start();
     order(cluster, "mandate give app/ --client client --quota 9 --allow-absent 1");

@@ -12,7 +12,7 @@ fn waiting_grant(cluster: &Cluster) -> Value {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn apply_vetoes_after_signing_and_in_an_outage() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     let rest = "[defaults]\nthreshold = 2\n[rules]\ncooling_off = \"2d\"\n[keys.k]\n";
@@ -35,7 +35,7 @@ fn apply_vetoes_after_signing_and_in_an_outage() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stale_plan_is_named_and_finished_one_closed() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     let head = clients(cluster, &["a", "b"]) + "[defaults]\nthreshold = 2\n";

@@ -5,7 +5,7 @@ use super::*;
 const MANDATE: &str = "[mandates.\"app/\"]\nclient = \"shop\"\nquota = 5\n";
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stopped_plan_blocks_no_revocation_and_is_superseded() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     let head = format!("[defaults]\nthreshold = 2\n{}", clients(cluster, &["shop", "crm"]));

@@ -24,7 +24,7 @@ fn assert_all_are_refreshed(cluster: &Cluster, versions: &[&str]) {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn rule_covers_later_keys_and_outlasts_rosters() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().log_filter("info").start();
     order(cluster, "key create early --client client");
@@ -58,7 +58,7 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn reports_date_the_last_and_next_refresh() {
     const HOUR: u64 = 3_600_000;
     let mut cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();

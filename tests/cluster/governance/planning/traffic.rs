@@ -32,7 +32,7 @@ fn counts(traffic: &Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci"]
+#[ignore = "long"]
 async fn plan_and_review_show_the_requests_that_a_typo_would_refuse() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).start();
     let head = &format!("[defaults]\nthreshold = 2\n{}", clients(&cluster, &["crm", "shop"]));

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn allowance_for_one_ceremony_does_not_last() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).clocks().start();
     for key in ["once", "standing"] {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn missed_target_fails_for_every_submitter() {
     let mut cluster = Cluster::of(5).threshold(2).operators(3).start();
     carry_out(&cluster, "key create a --threshold 2 --client client");

@@ -21,7 +21,7 @@ fn approve(cluster: &Cluster, id: &str) -> Output {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn reviews_status_and_doctor_know_of_canaries() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
     let (home, roster) = (cluster.home("ada"), cluster.home("client/roster.json"));
@@ -68,7 +68,7 @@ fn reviews_status_and_doctor_know_of_canaries() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn removal_names_stranded_and_fragile_keys() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
     carry_out(&cluster, "key create records --threshold 3 --hybrid --client client");
@@ -89,7 +89,7 @@ fn removal_names_stranded_and_fragile_keys() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn refresh_names_the_waiting_drain_that_it_cancels() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
     carry_out(cluster, "key create k --threshold 2 --committee 1,2,3 --client client");

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn unfinished_reshares_are_named_kept_and_finished() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).clocks().start();
     for key in
@@ -62,7 +62,7 @@ fn unfinished_reshares_are_named_kept_and_finished() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn rule_finishes_a_refresh_of_an_earlier_roster() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();
     carry_out(&cluster, "key create k --threshold 2 --client client");
@@ -84,7 +84,7 @@ fn rule_finishes_a_refresh_of_an_earlier_roster() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stalled_reshare_states_the_terms_of_every_version() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).clocks().start();
     carry_out(&cluster, "key create k --threshold 2 --client client");

@@ -19,7 +19,7 @@ const WAITING: i32 = 8;
 const MISCONFIGURED: i32 = 78;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn replacement_survives_a_stop_at_every_step() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(cluster, "key create k --client client"));
@@ -64,7 +64,7 @@ fn replacement_survives_a_stop_at_every_step() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn doctor_has_one_way_through_a_replacement() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(cluster, "key create k --client client"));
@@ -135,7 +135,7 @@ fn two_lost_nodes_are_replaced_under_a_cooling_off() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn replacement_can_give_up_a_lost_key() {
     let cluster = &mut Cluster::of(4).threshold(2).operators(3).start();
     ok(&order(cluster, "key create k --client client"));

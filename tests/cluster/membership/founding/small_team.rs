@@ -4,7 +4,7 @@ use super::{add_first_key, assert_decrypts, reader::Reader, shorten_wait};
 use crate::installation::deployment::{INSTALL, page, sections};
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn three_people_found_and_grow_a_cluster() {
     let people = ["alice", "bob", "carol", "alice-seed", "bob-seed", "carol-seed", "shop"];
     let Some(mut reader) = Reader::new(&people) else { return };

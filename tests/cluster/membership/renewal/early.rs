@@ -42,7 +42,7 @@ fn refusals_come_before_the_invitation() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn roster_and_next_identity_never_part() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(&cluster, "cooling-off set 2s"));
@@ -83,7 +83,7 @@ fn roster_and_next_identity_never_part() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn stranded_version_costs_consent_and_stays_open() {
     let cluster = &Cluster::of(5).threshold(2).start();
     ok(&run(cluster, ALICE, "key create records --client client --hybrid --committee 1,2,3,5"));

@@ -70,7 +70,7 @@ fn coming_mandates_follow_a_renewal_and_skip_nothing() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn drain_pauses_no_mandate_without_a_warning() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
     ok(&order(cluster, &give("shop/", 2)));

@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::{process::Output, time::Duration};
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn status_demands_re_encryption_before_renewals_stop() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&run(&cluster, ALICE, "key create vault --hybrid"));

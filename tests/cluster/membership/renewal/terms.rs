@@ -8,7 +8,7 @@ use quorate_types::{Action, Order, sequel};
 use std::process::Output;
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn ordered_terms_outlast_renewal_and_drain() {
     let mut cluster = Cluster::of(5).threshold(2).start();
     ok(&run(&cluster, ALICE, "key create loose --threshold 2 --allow-absent 1 --yes"));
@@ -39,7 +39,7 @@ fn ordered_terms_outlast_renewal_and_drain() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long"]
 fn every_reshare_keeps_what_it_does_not_state() {
     let mut cluster = Cluster::of(5).threshold(2).start();
     ok(&run(&cluster, ALICE, "key create loose --threshold 3 --allow-absent 1 --yes"));

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 use tokio::{sync::watch, task::JoinSet};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci"]
+#[ignore = "long"]
 async fn signing_survives_reshares_restarts_and_dead_nodes() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     run(
