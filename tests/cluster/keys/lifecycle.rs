@@ -293,7 +293,7 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn one_version_is_destroyed_and_the_key_lives_on() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));

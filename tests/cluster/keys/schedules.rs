@@ -205,7 +205,7 @@ fn versions_to_come_are_refreshed_or_reported() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn pending_deletion_pauses_rotations_but_not_refreshes() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     for key in ["kept", "leaving"] {

@@ -42,7 +42,7 @@ fn committee(cluster: &Cluster, key: &str) -> Vec<u16> {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn placed_key_lives_on_five_of_eight() {
     let mut cluster = Cluster::of(8).start();
     cluster.kill(8);

@@ -19,7 +19,7 @@ const WAITING: i32 = 8;
 const MISCONFIGURED: i32 = 78;
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn replacement_survives_a_stop_at_every_step() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(cluster, "key create k --client client"));
