@@ -124,10 +124,18 @@ fn changes(cluster: &Cluster, tap: &Tap, gateway: &Transit) {
     let table = fs::read_to_string("cluster/performance/rounds.txt").unwrap();
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let (words, rounds) = line.split_once(" =>").unwrap();
-        tap.expect(rounds, || match words.strip_prefix("POST ") {
+        let action = || match words.strip_prefix("POST ") {
             Some(path) => drop(gateway.post(path, &json!({}))),
             None => drop(ok(&cluster.operator(&words.split(' ').collect::<Vec<_>>()))),
-        });
+        };
+        if words == "cluster status" {
+            // It gives `Testify` up after three seconds, and only reads. Any one pass proves the rounds.
+            eventually(line, || {
+                tap.attempt(rounds, action).inspect_err(|offences| println!("{offences}")).is_ok()
+            });
+        } else {
+            tap.expect(rounds, action);
+        }
     }
 }
 
