@@ -128,12 +128,8 @@ fn changes(cluster: &Cluster, tap: &Tap, gateway: &Transit) {
             Some(path) => drop(gateway.post(path, &json!({}))),
             None => drop(ok(&cluster.operator(&words.split(' ').collect::<Vec<_>>()))),
         };
-        if words == "cluster status" {
-            // It gives `Testify` up after three seconds, and only reads. Any one pass proves the rounds.
-            eventually(line, || {
-                tap.attempt(rounds, action).inspect_err(|offences| println!("{offences}")).is_ok()
-            });
-        } else {
+        // On a stalled machine the status gives `Testify` up early. Any one pass proves the rounds.
+        if words != "cluster status" || (0..3).all(|_| tap.attempt(rounds, action).is_err()) {
             tap.expect(rounds, action);
         }
     }
