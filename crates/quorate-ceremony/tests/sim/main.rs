@@ -122,7 +122,7 @@ fn imported_keys_live_by_the_same_rules() {
 
 /// The simulation of a key's next version, ordered both manually and by a schedule.
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn scheduled_versions_keep_the_invariants() {
     let (mut seen, mut by_schedule) = (Seen::default(), 0);
     for seed in 0..SCHEDULES {

@@ -61,7 +61,7 @@ fn openssl_verifies_every_padding_hash_and_salt() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn openssl_agrees_on_its_own_keys_of_every_size() {
     // With 2,049 bits, the encoding of PSS is a byte shorter than the modulus.
     for (bits, exponent) in [(2049, 3), (3072, 65537), (4096, 65537)] {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn one_earlier_signer_has_all_use_the_first_engine() {
     let mut quorum = Quorum::cold(Curve::Secp256k1, 3);
     quorum.signers[1] = quorum.signers[1].clone().earlier();

@@ -190,7 +190,7 @@ fn play(seed: u64, is_vetoed: bool) -> Option<bool> {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn nothing_signed_before_shuts_out_a_veto() {
     let first = std::env::var("QUORATE_FIRST").map_or(0, |seed| seed.parse().unwrap());
     let seeds = std::env::var("QUORATE_SIM_SEEDS").map_or(48, |count| count.parse().unwrap());
@@ -225,7 +225,7 @@ fn ended_veto_cannot_be_replayed_against_later_orders() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "ci"]
 fn veto_of_what_waits_displaces_only_one_that_has_acted() {
     let run = Run::new(0);
     let (world, core) = (&run.world, run.core());
