@@ -15,7 +15,7 @@ spec:
   automountServiceAccountToken: false
   containers:
     - name: kms2
-      image: registry.example/quorate:0.1.4 # deploy/Dockerfile makes it
+      image: registry.example/quorate:0.2.0 # deploy/Dockerfile makes it
       command:
         - quorate-gateway
         - kms2

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate-coordinator
 description: Runs one Quorate coordinator, between clients and nodes
-version: 0.1.4
-appVersion: 0.1.4
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.29.0-0"

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate-kms2
 description: Runs Quorate's KMS v2 plugin on each control-plane machine
-version: 0.1.4
-appVersion: 0.1.4
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.29.0-0"

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate-node
 description: Runs one Quorate node, the holder of one share of each key
-version: 0.1.4
-appVersion: 0.1.4
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.29.0-0"
