@@ -11,7 +11,7 @@
 use crate::{
     Lines,
     names::{Names, Namespace, Target},
-    source::{Exposure, Id, Import, Source},
+    source::{Id, Import, Source},
 };
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::ToTokens;
@@ -120,8 +120,7 @@ fn imports(source: &Source, root: Id) -> BTreeSet<(String, String, String)> {
             name == "self"
                 || definition.children.iter().any(|id| source.definitions[*id].name == *name)
         };
-        let exports_child =
-            |import: &Import| import.exposure > Exposure::Private && is_child(&import.path[0]);
+        let exports_child = |import: &Import| import.is_public && is_child(&import.path[0]);
         let needed = definition.imports.iter().filter(|import| !exports_child(import));
         paths.extend(needed.map(|import| (id, import.path.clone())));
         code.extend(definition.item.iter().map(|item| (definition.parent, item.to_token_stream())));
@@ -129,8 +128,7 @@ fn imports(source: &Source, root: Id) -> BTreeSet<(String, String, String)> {
     for (module, tokens) in code {
         paths.extend(scan(tokens, &[]).into_iter().map(|path| (module, path)));
     }
-    let released = Lines::new();
-    let names = Names::new(source, &released);
+    let names = Names { source };
     let import = |(module, path): (Id, Vec<String>)| {
         let target = destination(&names, module, &path).filter(|id| is_ours(*id))?;
         Some((home(source, module), path.join("::"), home(source, target)))
@@ -144,7 +142,7 @@ fn destination(names: &Names<'_>, module: Id, path: &[String]) -> Option<Id> {
     let mut last = None;
     for length in 1..=path.len() {
         let resolve = |space| match names.resolve(module, &path[..length], space) {
-            Some(Target::Ours(id, _)) => Some(id),
+            Some(Target::Ours(id)) => Some(id),
             _ => None,
         };
         let Some(id) = resolve(Namespace::Types).or_else(|| resolve(Namespace::Values)) else {

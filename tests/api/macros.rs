@@ -1,4 +1,4 @@
-//! Expands `macro_rules!` macros, with which several crates declare public types.
+//! Expands `macro_rules!` macros, with which several crates declare types.
 
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use std::collections::BTreeMap;
@@ -40,11 +40,6 @@ impl Macro {
             let rest = bind(pattern, &input, &[], &mut bindings)?;
             rest.is_empty().then(|| fill(template, &[], &bindings))
         })
-    }
-
-    /// Returns the pattern of each rule, without the names of its variables.
-    pub(crate) fn patterns(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(pattern, _)| describe(pattern))
     }
 }
 
@@ -183,17 +178,4 @@ fn rounds(template: &[Piece], position: &[usize], bindings: &Bindings) -> usize 
             .unwrap_or(0),
     };
     template.iter().map(count).max().unwrap_or(0)
-}
-
-fn describe(pattern: &[Piece]) -> String {
-    let word = |piece: &Piece| match piece {
-        Piece::Token(token) => token.to_string(),
-        Piece::Group(delimiter, inner) => format!("{delimiter:?}({})", describe(inner)),
-        Piece::Variable(_, kind) => format!("${kind}"),
-        Piece::Repetition(inner, separator) => {
-            let separator = separator.as_ref().map(ToString::to_string).unwrap_or_default();
-            format!("$({}){separator}*", describe(inner))
-        }
-    };
-    pattern.iter().map(word).collect::<Vec<_>>().join(" ")
 }

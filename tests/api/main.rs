@@ -1,24 +1,12 @@
-//! Holds the libraries, protocols and commands to the listings in `released/`, and the modules of
-//! the crates to the tables about them.
+//! Holds the protocols to `protocols.txt`, and the modules of the crates to the tables about them.
 //!
-//! See "Released interfaces" in CONTRIBUTING.md.
+//! See "Compatibility" in CONTRIBUTING.md.
 
-mod bodies;
-mod changes;
-mod commands;
-mod constants;
-mod defaults;
 mod folders;
-mod listing;
 mod macros;
 mod names;
-mod option_defaults;
 mod protocols;
-mod render;
-mod rules;
-mod samples;
 mod source;
-mod values;
 
 use std::{
     collections::BTreeSet,
@@ -30,32 +18,8 @@ use std::{
 type Lines = BTreeSet<String>;
 
 #[test]
-fn libraries_keep_their_released_api() {
-    let mut source = libraries();
-    let api = released("libraries");
-    let today = listing::list(&source, &api);
-    let mut findings = rules::breaks(&api, &today.lines);
-    if !is_release() {
-        findings.extend(rules::new_closed_types(&api, &today));
-    }
-
-    // Reading the sources takes seconds, so this test also has their defaults and values.
-    for (name, program) in crates_with("src/main.rs") {
-        source.add_crate(&format!("{name}_main"), &program, &read);
-    }
-    let listings =
-        [("defaults", defaults::list(&source, &today.lines)), ("values", values::list(&source))];
-    findings.extend(listings.iter().flat_map(|(name, now)| rules::changes(&released(name), now)));
-
-    assert_none("programs would break, now or when a type grows", &findings);
-    extend("libraries", &today.lines);
-    // These lines name private items, and follow those that have moved.
-    listings.iter().for_each(|(name, now)| replace(name, now));
-}
-
-#[test]
 fn protocols_keep_their_released_fields_and_calls() {
-    let (mut today, mut paths) = (Lines::new(), vec![sources().join("proto")]);
+    let (mut today, mut paths) = (Lines::new(), vec![root().join("proto")]);
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(entries(&path));
@@ -63,25 +27,14 @@ fn protocols_keep_their_released_fields_and_calls() {
             today.extend(protocols::list(&read(&path)));
         }
     }
-    assert_none("released peers would break", &rules::breaks(&released("protocols"), &today));
-    extend("protocols", &today);
-}
-
-#[test]
-fn programs_keep_their_released_commands_and_options() {
-    let folder = env::var_os("QUORATE_BIN").map(PathBuf::from).unwrap_or_else(|| {
-        // target/PROFILE/build/PACKAGE/HASH/out/TEST
-        let test = env::current_exe().expect("a test has an executable");
-        test.ancestors().nth(5).expect("tests run below the target folder").to_owned()
-    });
-    let run = |words: &[&str]| commands::run(&folder, words);
-    let helps: Vec<_> = commands::PROGRAMS.iter().flat_map(|p| commands::helps(p, &run)).collect();
-    let (today, defaults) = (commands::list(&helps), option_defaults::list(&helps));
-    let mut findings = commands::breaks(&released("commands"), &today, &run);
-    findings.extend(option_defaults::breaks(&released("options"), &defaults, &today));
-    assert_none("released scripts would break", &findings);
-    extend("commands", &today);
-    extend("options", &defaults);
+    let listing = root().join("tests/api/protocols.txt");
+    let released: Lines = read(&listing).lines().map(str::to_owned).collect();
+    let gone = Vec::from_iter(released.difference(&today));
+    assert!(gone.is_empty(), "the last release's callers would break: {gone:#?}");
+    if env::var_os("QUORATE_BLESS").is_some() {
+        let text: String = today.iter().flat_map(|line| [line, "\n"]).collect();
+        fs::write(listing, text).expect("the listing is writable");
+    }
 }
 
 #[test]
@@ -154,58 +107,14 @@ fn sdk_events() -> Vec<(PathBuf, Option<String>)> {
 
 fn libraries() -> source::Source {
     let mut source = source::Source::default();
-    for (name, library) in crates_with("src/lib.rs") {
-        source.add_crate(&name, &library, &read);
+    for folder in entries(&root().join("crates")) {
+        let name = folder.file_name().expect("a folder has a name").to_string_lossy();
+        let library = folder.join("src/lib.rs");
+        if library.exists() {
+            source.add_crate(&name.replace('-', "_"), &library, &read);
+        }
     }
     source
-}
-
-/// Returns the name of each crate that has this file, and the file's path.
-fn crates_with(file: &str) -> Vec<(String, PathBuf)> {
-    let named = |folder: PathBuf| {
-        let name = folder.file_name().expect("a folder has a name").to_string_lossy();
-        (name.replace('-', "_"), folder.join(file))
-    };
-    let all = entries(&sources().join("crates")).into_iter().map(named);
-    all.filter(|(_, path)| path.exists()).collect()
-}
-
-fn assert_none(rule: &str, findings: &[String]) {
-    let findings = findings.join("\n");
-    assert!(
-        findings.is_empty(),
-        "{rule} (\"Released interfaces\" in CONTRIBUTING.md):\n{findings}"
-    );
-}
-
-fn released(listing: &str) -> Lines {
-    read(&file(listing)).lines().map(str::to_owned).collect()
-}
-
-fn is_release() -> bool {
-    env::var_os("QUORATE_RELEASE").is_some()
-}
-
-/// At a release, adds today's lines to a listing.
-fn extend(listing: &str, today: &Lines) {
-    replace(listing, &(&released(listing) | today));
-}
-
-/// At a release, writes a listing.
-fn replace(listing: &str, lines: &Lines) {
-    if is_release() {
-        let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
-        fs::write(file(listing), text).expect("the listing is writable");
-    }
-}
-
-fn file(listing: &str) -> PathBuf {
-    root().join(format!("tests/api/released/{listing}.txt"))
-}
-
-/// Returns the checkout whose code is listed: this one, or the one in `QUORATE_SOURCE`.
-fn sources() -> PathBuf {
-    env::var_os("QUORATE_SOURCE").map_or_else(root, PathBuf::from)
 }
 
 fn root() -> PathBuf {

@@ -13,21 +13,12 @@ pub(crate) type Id = usize;
 /// Returns the text of a file.
 pub(crate) type Read<'a> = &'a dyn Fn(&Path) -> String;
 
-/// The crates that were split off a released one, which re-exports their items.
-const SPLIT_OFF: [(&str, &str); 3] = [
-    ("quorate_sdk", "quorate_client"),
-    ("quorate_operator", "quorate_client"),
-    ("quorate_diagnostic", "quorate_control"),
-];
-
 #[derive(Default)]
 pub(crate) struct Source {
     pub(crate) definitions: Vec<Definition>,
     pub(crate) crates: BTreeMap<String, Id>,
     /// Each `impl` block with its module.
     pub(crate) impls: Vec<(Id, syn::ItemImpl)>,
-    /// The path and pattern of each rule of the exported macros.
-    pub(crate) exported_macros: Vec<String>,
     macros: BTreeMap<String, Macro>,
 }
 
@@ -39,8 +30,6 @@ pub(crate) struct Definition {
     pub(crate) parent: Id,
     /// `None` for a module.
     pub(crate) item: Option<Item>,
-    pub(crate) exposure: Exposure,
-    pub(crate) is_generated: bool,
     pub(crate) children: Vec<Id>,
     pub(crate) imports: Vec<Import>,
 }
@@ -49,44 +38,15 @@ pub(crate) struct Definition {
 pub(crate) struct Import {
     pub(crate) name: String,
     pub(crate) path: Vec<String>,
-    pub(crate) exposure: Exposure,
-}
-
-/// How far an item is offered to other crates, in ascending order.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Exposure {
-    #[default]
-    Private,
-    /// Hidden, and documented as "Not a stable interface".
-    Unstable,
-    Hidden,
-    Documented,
-}
-
-impl Exposure {
-    pub(crate) fn new(visibility: &Visibility, attributes: &[Attribute]) -> Self {
-        let docs = || {
-            let docs = attributes.iter().filter(|attribute| attribute.path().is_ident("doc"));
-            docs.map(|attribute| attribute.meta.to_token_stream().to_string())
-        };
-        if !matches!(visibility, Visibility::Public(_)) || !is_built(attributes) {
-            Self::Private
-        } else if !docs().any(|doc| doc == "doc (hidden)") {
-            Self::Documented
-        } else if docs().any(|doc| doc.contains("Not a stable interface")) {
-            Self::Unstable
-        } else {
-            Self::Hidden
-        }
-    }
+    pub(crate) is_public: bool,
 }
 
 impl Source {
     pub(crate) fn add_crate(&mut self, name: &str, library: &Path, read: Read<'_>) {
         let root = self.definitions.len();
-        let (name, exposure) = (name.to_owned(), Exposure::Documented);
+        let name = name.to_owned();
         self.crates.insert(name.clone(), root);
-        self.definitions.push(Definition { name, parent: root, exposure, ..Default::default() });
+        self.definitions.push(Definition { name, parent: root, ..Default::default() });
         let folder = library.parent().expect("a file has a folder");
         self.add_items(root, parse(library, read).items, folder, read);
     }
@@ -97,28 +57,22 @@ impl Source {
         if parent == id { id } else { self.root(parent) }
     }
 
-    /// Returns the crate under whose name the listings have a definition.
-    pub(crate) fn released_crate(&self, id: Id) -> &str {
-        let own = self.definitions[self.root(id)].name.as_str();
-        SPLIT_OFF.iter().find(|(part, _)| *part == own).map_or(own, |(_, whole)| whole)
-    }
-
     fn add_items(&mut self, module: Id, items: Vec<Item>, folder: &Path, read: Read<'_>) {
         for item in items {
-            let (name, exposure) = match &item {
-                Item::Const(item) => (&item.ident, Exposure::new(&item.vis, &item.attrs)),
-                Item::Enum(item) => (&item.ident, Exposure::new(&item.vis, &item.attrs)),
-                Item::Fn(item) => (&item.sig.ident, Exposure::new(&item.vis, &item.attrs)),
-                Item::Static(item) => (&item.ident, Exposure::new(&item.vis, &item.attrs)),
-                Item::Struct(item) => (&item.ident, Exposure::new(&item.vis, &item.attrs)),
-                Item::Trait(item) => (&item.ident, Exposure::new(&item.vis, &item.attrs)),
-                Item::Type(item) => (&item.ident, Exposure::new(&item.vis, &item.attrs)),
+            let name = match &item {
+                Item::Const(item) => &item.ident,
+                Item::Enum(item) => &item.ident,
+                Item::Fn(item) => &item.sig.ident,
+                Item::Static(item) => &item.ident,
+                Item::Struct(item) => &item.ident,
+                Item::Trait(item) => &item.ident,
+                Item::Type(item) => &item.ident,
                 _ => {
                     self.add_other(module, item, folder, read);
                     continue;
                 }
             };
-            self.define(module, name.to_string(), exposure, Some(item));
+            self.define(module, name.to_string(), Some(item));
         }
     }
 
@@ -130,8 +84,8 @@ impl Source {
             }
             Item::Impl(item) if is_built(&item.attrs) => self.impls.push((module, item)),
             Item::Use(item) if is_built(&item.attrs) => {
-                let exposure = Exposure::new(&item.vis, &item.attrs);
-                flatten(&item.tree, &[], exposure, &mut self.definitions[module].imports);
+                let is_public = matches!(item.vis, Visibility::Public(_));
+                flatten(&item.tree, &[], is_public, &mut self.definitions[module].imports);
             }
             Item::Mod(_) | Item::Macro(_) | Item::Impl(_) | Item::Use(_) | Item::ForeignMod(_) => {}
             // A private one only brings macros into scope.
@@ -140,10 +94,10 @@ impl Source {
         }
     }
 
-    fn define(&mut self, parent: Id, name: String, exposure: Exposure, item: Option<Item>) -> Id {
+    fn define(&mut self, parent: Id, name: String, item: Option<Item>) -> Id {
         let id = self.definitions.len();
         self.definitions[parent].children.push(id);
-        self.definitions.push(Definition { name, parent, item, exposure, ..Default::default() });
+        self.definitions.push(Definition { name, parent, item, ..Default::default() });
         id
     }
 
@@ -156,7 +110,7 @@ impl Source {
             file.items
         });
         if is_built(&item.attrs) {
-            let module = self.define(parent, name, Exposure::new(&item.vis, &item.attrs), None);
+            let module = self.define(parent, name, None);
             self.add_items(module, items, &folder, read);
         }
     }
@@ -164,26 +118,12 @@ impl Source {
     fn add_macro(&mut self, module: Id, item: syn::ItemMacro, folder: &Path, read: Read<'_>) {
         let input = item.mac.tokens;
         if let Some(name) = item.ident {
-            let rules = Macro::new(input);
-            if has(&item.attrs, "macro_export") {
-                let root = &self.definitions[self.root(module)].name;
-                let lines = rules.patterns().map(|pattern| format!("{root}::{name}!({pattern})"));
-                self.exported_macros.extend(lines);
-            }
-            self.macros.insert(name.to_string(), rules);
+            self.macros.insert(name.to_string(), Macro::new(input));
             return;
         }
         let name = item.mac.path.segments.last().expect("a macro has a name").ident.to_string();
         match name.as_str() {
-            "thread_local" | "task_local" => {}
-            // The gateway's generated modules are private; the listing of protocols covers their files.
-            "include_proto" if input.to_string() != "\"quorate.v1\"" => {}
-            "include_proto" => {
-                let first = self.definitions.len();
-                let file = parse(&Path::new(env!("OUT_DIR")).join("quorate.v1.rs"), read);
-                self.add_items(module, file.items, folder, read);
-                self.definitions[first..].iter_mut().for_each(|new| new.is_generated = true);
-            }
+            "include_proto" | "thread_local" | "task_local" => {}
             _ => {
                 let output = self.macros.get(&name).and_then(|rules| rules.expand(&input));
                 let file: syn::File = (output.and_then(|output| syn::parse2(output).ok()))
@@ -198,15 +138,15 @@ fn parse(path: &Path, read: Read<'_>) -> syn::File {
     syn::parse_file(&read(path)).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn flatten(tree: &UseTree, prefix: &[String], exposure: Exposure, imports: &mut Vec<Import>) {
+fn flatten(tree: &UseTree, prefix: &[String], is_public: bool, imports: &mut Vec<Import>) {
     let below = |name: &syn::Ident| {
         let last = (name != "self" || prefix.is_empty()).then(|| name.to_string());
         prefix.iter().cloned().chain(last).collect::<Vec<_>>()
     };
     let (name, path) = match tree {
-        UseTree::Path(path) => return flatten(&path.tree, &below(&path.ident), exposure, imports),
+        UseTree::Path(path) => return flatten(&path.tree, &below(&path.ident), is_public, imports),
         UseTree::Group(group) => {
-            return group.items.iter().for_each(|tree| flatten(tree, prefix, exposure, imports));
+            return group.items.iter().for_each(|tree| flatten(tree, prefix, is_public, imports));
         }
         UseTree::Name(name) => {
             let path = below(&name.ident);
@@ -215,15 +155,11 @@ fn flatten(tree: &UseTree, prefix: &[String], exposure: Exposure, imports: &mut 
         UseTree::Rename(rename) => (rename.rename.to_string(), below(&rename.ident)),
         UseTree::Glob(_) => ("*".to_owned(), prefix.to_vec()),
     };
-    imports.push(Import { name, path, exposure });
-}
-
-pub(crate) fn has(attributes: &[Attribute], name: &str) -> bool {
-    attributes.iter().any(|attribute| attribute.path().is_ident(name))
+    imports.push(Import { name, path, is_public });
 }
 
 /// Returns whether all `cfg` attributes hold.
-pub(crate) fn is_built(attributes: &[Attribute]) -> bool {
+fn is_built(attributes: &[Attribute]) -> bool {
     let mut conditions = attributes.iter().filter(|attribute| attribute.path().is_ident("cfg"));
     conditions.all(|attribute| holds(&attribute.meta))
 }

@@ -1,8 +1,8 @@
-"""Holds exit codes, JSON fields and their words to released/answers.txt.
+"""Holds exit codes, JSON fields and their words to the snapshot in answers.txt.
 
 Usage: python3 tests/api/tour.py BINDIR
 
-See "Released interfaces" in CONTRIBUTING.md.
+With QUORATE_BLESS=1 it writes the snapshot instead. See "Compatibility" in CONTRIBUTING.md.
 """
 
 import json
@@ -18,13 +18,17 @@ from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
-LISTING = HERE / "released/answers.txt"
+SNAPSHOT = HERE / "answers.txt"
 NODES = 5
 # Seconds for a start or a command, also on a loaded machine.
 PATIENCE = 180
 TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}
-# The values of enumerations, as the sources spell them.
-WORDS = set(re.findall(r'"(.+?)"', (HERE / "released/values.txt").read_text().lower()))
+# The fields whose values scripts compare with fixed words.
+ENUMERATIONS = re.compile(
+    r"\.(about|action|change|code|coverage|direction|event|format|kind|operation|outcome|purpose|reach|setting"
+    r"|severity|stage|state|suite|suites\[\])$"
+)
+WORD = re.compile(r"[a-z][a-z0-9_ -]*")
 
 
 class Tour:
@@ -99,11 +103,11 @@ def documents(text: str) -> Iterator[Any]:
 
 
 def shape(path: str, value: Any) -> Iterator[str]:
-    """Yields each field's path, its type unless it is null, and its value if an enumeration has it."""
+    """Yields each field's path, its type unless it is null, and its value if it is an enumeration."""
     yield path
     if value is not None:
         yield f"{path} {TYPES[type(value)]}"
-    if isinstance(value, str) and value.lower() in WORDS and not path.endswith(".argv[]"):
+    if isinstance(value, str) and ENUMERATIONS.search(path) and WORD.fullmatch(value):
         yield f'{path} = "{value}"'
     elif isinstance(value, dict):
         for name, part in value.items():
@@ -123,31 +127,31 @@ def travel(programs: Path) -> Tour:
     return tour
 
 
-def test_other_word_for_a_case_is_found(released: set[str]) -> None:
-    """Both 0.1.2 and 0.1.3 have `sets` and `ends`, but for the end of a rule 0.1.2 says `sets`."""
+def test_other_word_for_a_case_is_found(snapshot: set[str]) -> None:
+    """Plans have both `sets` and `ends`, so only the case tells which word is right."""
 
     def facts(change: str) -> set[str]:
         return {f"end-rule {fact}" for fact in shape("$", {"changes": [{"change": change}]})}
 
-    if (facts("ends") - facts("sets")) & released != {'end-rule $.changes[].change = "ends"'}:
-        sys.exit("the listing would not notice another word for the end of a rule")
+    if (facts("ends") - facts("sets")) & snapshot != {'end-rule $.changes[].change = "ends"'}:
+        sys.exit("the snapshot would not notice another word for the end of a rule")
 
 
 def main() -> None:
     programs = Path(sys.argv[1]).resolve()
-    released = set(LISTING.read_text().splitlines())
     tour = travel(programs)
-    if gone := sorted(released - tour.facts):
+    if "QUORATE_BLESS" in os.environ:
+        # Some fields depend on timing, so a second cluster must show them too.
+        facts = tour.facts & travel(programs).facts
+        implied = {fact.rpartition(" ")[0] for fact in facts}
+        SNAPSHOT.write_text("".join(f"{fact}\n" for fact in sorted(facts - implied)))
+    snapshot = set(SNAPSHOT.read_text().splitlines())
+    if gone := sorted(snapshot - tour.facts):
         for fact in gone:
             print("gone:", fact, tour.errors.get(fact.split()[0], "") if " exits " in fact else "")
-        sys.exit('released scripts would break ("Released interfaces" in CONTRIBUTING.md)')
-    if "QUORATE_RELEASE" in os.environ:
-        # Some fields depend on timing, so a second cluster must show them too.
-        facts = released | (tour.facts & travel(programs).facts)
-        implied = {fact.rpartition(" ")[0] for fact in facts}
-        LISTING.write_text("".join(f"{fact}\n" for fact in sorted(facts - implied)))
-    test_other_word_for_a_case_is_found(set(LISTING.read_text().splitlines()))
-    print(f"{len(tour.answers)} commands keep {len(released)} released exit codes, fields and words")
+        sys.exit('scripts would break ("Compatibility" in CONTRIBUTING.md)')
+    test_other_word_for_a_case_is_found(snapshot)
+    print(f"{len(tour.answers)} commands keep {len(snapshot)} exit codes, fields and words")
 
 
 if __name__ == "__main__":
