@@ -25,9 +25,9 @@ try:
     # The statement `from . import _native` would report a missing module as a circular import.
     import quorate._native
 except ImportError as error:
-    _missing: ImportError | None = error.with_traceback(None)
+    _load_error: ImportError | None = error.with_traceback(None)
 else:
-    _missing = None
+    _load_error = None
     os.register_at_fork(
         before=quorate._native.before_fork,
         after_in_parent=quorate._native.after_fork_in_parent,
@@ -36,30 +36,18 @@ else:
 
 
 def default_engine() -> Engine:
-    """Returns the engine of new clients: the one that `QUORATE_ENGINE` names, or else the best there is."""
+    """Returns the engine of new clients. The pure one checks less, so only `QUORATE_ENGINE` selects it."""
     wanted = os.environ.get(VARIABLE, "")
-    if wanted not in ("", "native", "pure"):
+    if wanted == "pure":
+        return "pure"
+    if wanted not in ("", "native"):
         raise EngineError(f"{VARIABLE} is native or pure, got {wanted!r}")
-    if wanted == "native" and _missing is not None:
-        raise EngineError(f"{VARIABLE}=native, but {_remedy()}")
-    return "native" if wanted != "pure" and _missing is None else "pure"
-
-
-def choose(*, has_stand_ins: bool) -> Engine:
-    """Returns the engine of a new client. Only the pure one can use a caller's links or clock."""
-    engine = default_engine()
-    if has_stand_ins and is_forced():
-        raise EngineError(f"only the pure engine takes links or a clock, and {VARIABLE} is native")
-    return "pure" if has_stand_ins else engine
-
-
-def is_forced() -> bool:
-    return os.environ.get(VARIABLE) == "native"
-
-
-def load_error() -> ImportError | None:
-    """Returns why the extension does not load, unless the program has asked for the pure engine."""
-    return None if os.environ.get(VARIABLE) == "pure" else _missing
+    if _load_error is not None:
+        raise EngineError(
+            f"the extension does not load ({_load_error}): install the wheel for this platform, or build "
+            "it with Rust"
+        )
+    return "native"
 
 
 def start() -> None:
@@ -79,23 +67,25 @@ def start() -> None:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def lacks(feature: str, reason: str | None = None) -> EngineError:
+def lacks(feature: str) -> EngineError:
     """Returns the error for a feature that the pure engine does not have."""
-    return EngineError(f"{feature} needs the native engine, but {reason or _remedy()}")
+    return EngineError(f"{feature} needs the native engine: install its wheel, and unset {VARIABLE}")
 
 
-def _remedy() -> str:
-    if _missing is not None:
-        return f"the extension does not load ({_missing}): install the wheel for this platform"
-    return f"this client runs on the pure one: unset {VARIABLE}, and pass neither links nor a clock"
+def needs_pure(feature: str) -> EngineError:
+    """Returns the error for a feature that the native engine does not have."""
+    return EngineError(
+        f"only the pure engine can use {feature}. It checks less and is not constant time: "
+        f"{VARIABLE}=pure selects it"
+    )
 
 
 def on_either_engine(pure: Method) -> Method:
-    """Makes a method call its namesake in `self._serving()`, unless that is `None`."""
+    """Makes a method call its namesake in `self._native`, unless that is `None`."""
 
     @functools.wraps(pure)
     def method(self: Any, *arguments: Any, **options: Any) -> Any:
-        if (native := self._serving()) is None:
+        if (native := self._native) is None:
             return pure(self, *arguments, **options)
         return complete(getattr(native, pure.__name__)(*arguments, **options))
 

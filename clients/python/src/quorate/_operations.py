@@ -12,7 +12,6 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, SupportsInt, TypeVar, cast
 
 from ._engine import start
-from ._missing import or_empty
 from ._session import Session, failure
 from .access import Access, Grant, Grantee
 from .asking import Report
@@ -84,10 +83,6 @@ class _Operations:
         self, key: str | Key, plaintexts: Iterable[bytes], context: Context = None
     ) -> tuple[list[bytes], Report]:
         label, given = encode_context(context), list(plaintexts)
-        if any(one is None for one in given):
-            public = key if isinstance(key, Key) else await self.key(key)
-            if public.purpose != "wrap":
-                given = [or_empty(one, "the plaintext") for one in given]
         return await self._made(self._engine.encrypt_batch(self._target(key), given, label))
 
     async def encrypt_stream(
@@ -106,9 +101,8 @@ class _Operations:
         from_key: str | None = None,
     ) -> bytes:
         reading, to_label = _reading(context, from_key), encode_context(to_context)
-        sealed = or_empty(ciphertext, "the ciphertext")
         return await self._session.result(
-            self._engine.reencrypt(sealed, reading, self._target(key), to_label)
+            self._engine.reencrypt(ciphertext, reading, self._target(key), to_label)
         )
 
     async def reencrypt_stream(
@@ -145,13 +139,11 @@ class _Operations:
         version: int | None = None,
     ) -> tuple[Opened, Report]:
         label = encode_context(context)
-        pairs = [(_ciphertext(wrapped), or_empty(other, "other_data")) for wrapped, other in items]
+        pairs = [(_ciphertext(wrapped), other) for wrapped, other in items]
         return await self._opened(self._engine.unwrap_batch(_named(key, version), pairs, label))
 
     async def decrypt(self, ciphertext: bytes, context: Context = None, *, key: str | None = None) -> bytes:
-        return await self._session.result(
-            self._engine.decrypt(or_empty(ciphertext, "the ciphertext"), _reading(context, key))
-        )
+        return await self._session.result(self._engine.decrypt(ciphertext, _reading(context, key)))
 
     async def decrypt_stream(
         self, reader: Any, writer: Any, context: Context = None, *, key: str | None = None

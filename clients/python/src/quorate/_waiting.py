@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import quorate
 
 from ._greenlets import find_listener
-from .stream import read_some, unwritten, write_all
+from .stream import checked_piece, read_some, unwritten, write_all
 
 if TYPE_CHECKING:
     from ._native import Call
@@ -114,8 +114,7 @@ class InLoop:
         return event
 
     async def read(self, reader: Any, size: int) -> bytes:
-        data: bytes = await _without_blocking(reader.read, size)
-        return data
+        return checked_piece(await _without_blocking(reader.read, size))
 
     async def write(self, writer: Any, data: bytes) -> None:
         if not hasattr(writer, "drain"):

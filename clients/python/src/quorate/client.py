@@ -18,14 +18,13 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, BinaryIO, Self, TypeVar
 
-from . import _ahead, _deletion, _fallback, jws, sealing, stream
+from . import _ahead, _deletion, jws, sealing, stream
 from ._data_key_cache import MAX_ENTRIES, AsyncDataKeyCache, DataKeyCache
-from ._engine import Engine, choose, lacks, load_error, on_either_engine, start
-from ._missing import or_empty
+from ._engine import Engine, default_engine, lacks, needs_pure, on_either_engine
 from ._operations import AsyncMandated, _Operations
 from ._outage import Outage
 from ._records import _Records
-from ._session import APPROVAL_LIFE, AskedUse, Session
+from ._session import APPROVAL_LIFE, AskedUse, Session, log
 from ._settings import find_journal, replaced_parts
 from .answers import AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
@@ -43,7 +42,6 @@ from .errors import (
     CertificateError,
     CiphertextError,
     CodecError,
-    EngineError,
     HomeError,
     InvalidError,
     KeyUnreachableError,
@@ -97,7 +95,7 @@ _SYSTEM_CLOCK = time.time
 class Client(_Records):
     """A client of one cluster. Calls block; one client may serve several threads.
 
-    With `links` or a `clock`, it runs on the pure engine.
+    `links` and `clock` need the pure engine.
     """
 
     def __init__(
@@ -116,60 +114,25 @@ class Client(_Records):
             raise InvalidError("key_cache is 1 to 3600 seconds")
         self._home, self._cluster, self._timeout, self._clock = home, home.cluster, timeout, clock
         self._native: _Operations | None = None
-        #: Why the native engine cannot serve, if the pure one runs in its place.
-        self._fallback_reason: str | None = None
-        self._journal_folder = find_journal(home, journal)
-        has_stand_ins = links is not None or clock is not _SYSTEM_CLOCK
-        if choose(has_stand_ins=has_stand_ins) == "native":
-            self._open_native(key_cache)
-        elif journal is not None:
-            raise lacks("a journal")
+        journal_folder = find_journal(home, journal)
+        if default_engine() == "native":
+            if links is not None or clock is not _SYSTEM_CLOCK:
+                raise needs_pure("links or a clock")
+            self._open_native(journal_folder, key_cache)
+        elif journal_folder is not None:
+            raise lacks(f"the journal {journal_folder}")
         elif key_cache is not None:
             raise lacks("a key cache")
-        elif has_stand_ins or (error := load_error()) is None:
-            self._open_pure(links)
-        elif isinstance(error, ModuleNotFoundError):
-            # Whoever installs the package without the extension has chosen the pure engine.
-            _fallback.warn("this installation has no native engine")
-            self._open_pure(None)
         else:
-            self._fall_back(f"the extension does not load ({error})")
+            self._open_pure(links)
 
-    def _open_native(self, key_cache: float | None) -> None:
-        home, may_fall_back = self._home, _fallback.obstacle(self._journal_folder) is None
-        try:
-            session = Session.from_home(home, self._timeout, self._journal_folder, key_cache)
-        except EngineError as error:
-            return self._fall_back(str(error))
-        except HomeError as error:
-            if not may_fall_back:
-                raise
-            return self._fall_back(f"the native engine cannot open the home ({error})")
-        if replaced := ", ".join(replaced_parts(home, session.cluster)):
-            reason = f"the native engine ignores this home's own {replaced}"
-            if may_fall_back:
-                return self._fall_back(reason)
-            _fallback.log.warning("%s", reason)
+    def _open_native(self, journal_folder: str | None, key_cache: float | None) -> None:
+        session = Session.from_home(self._home, self._timeout, journal_folder, key_cache)
+        # The engine uses the home's files, so a program's own store would get no pins.
+        if replaced := ", ".join(replaced_parts(self._home, session.cluster)):
+            session.close()
+            raise needs_pure(f"this home's own {replaced}")
         self._native = _Operations(session)
-
-    def _serving(self) -> _Operations | None:
-        """Returns the native engine, unless the pure one runs or must take over now."""
-        if (native := self._native) is not None:
-            try:
-                start()
-            except EngineError as error:
-                if native._session.is_copy:
-                    raise  # the pure engine would drop its claims and approvals
-                self._cluster = native._session.cluster
-                self._fall_back(str(error))
-        return self._native
-
-    def _fall_back(self, reason: str) -> None:
-        with self._home.lock:
-            if self._fallback_reason is None:
-                _fallback.admit(reason, self._journal_folder)
-                self._open_pure(None)
-                self._fallback_reason, self._native = reason, None
 
     def _open_pure(self, links: Sequence[Link] | None) -> None:
         home, clock = self._home, self._clock
@@ -251,11 +214,7 @@ class Client(_Records):
 
     def mandated(self) -> Mandated:
         """Returns the calls that this client may make as the holder of a mandate."""
-        if (native := self._serving()) is None:
-            return Mandated(self._office)
-        holder = Mandated(AsyncMandated(native._session))
-        holder._successor = lambda: self._office if self._serving() is None else None
-        return holder
+        return Mandated(self._office if self._native is None else AsyncMandated(self._native._session))
 
     def with_claims(self, claims: Mapping[str, str]) -> Self:
         """Returns a copy whose requests state these claims about their caller, in place of earlier ones.
@@ -283,7 +242,7 @@ class Client(_Records):
 
     def _require_native(self, feature: str) -> Session:
         if self._native is None:
-            raise lacks(feature, self._fallback_reason)
+            raise lacks(feature)
         return self._native._session
 
     def _copy(self, session: Session) -> Self:
@@ -474,9 +433,9 @@ class Client(_Records):
             # Encryption works in an outage. But operators often withdraw the grants before a deletion.
             if error.denied and name not in self._unwatched:
                 self._unwatched.add(name)
-                _fallback.log.warning("could not check whether %s awaits deletion: %s", name, error)
+                log.warning("could not check whether %s awaits deletion: %s", name, error)
         except QuorateError as error:
-            _fallback.log.warning("could not check whether %s awaits deletion: %s", name, error)
+            log.warning("could not check whether %s awaits deletion: %s", name, error)
         return None
 
     def _with_last_state(self, key: Key) -> Key:
@@ -494,7 +453,7 @@ class Client(_Records):
             try:
                 state, receipts = self._states.pinned_state(key.name), 0
             except (HomeError, VerificationError) as error:
-                _fallback.log.warning("the pin of the state of %s is unusable: %s", key.name, error)
+                log.warning("the pin of the state of %s is unusable: %s", key.name, error)
                 return key
         now, nodes = int(self._clock() * 1000), len(self._cluster.roster.nodes)
         refusal = _deletion.refusal(state, key.version, now=now, receipts=receipts, nodes=nodes)
@@ -569,12 +528,12 @@ class Client(_Records):
     @on_either_engine
     def list_keys(self) -> list[KeySummary]:
         """Lists the keys that are granted to this client, by name. It needs the native engine."""
-        raise lacks("a list of keys", self._fallback_reason)
+        raise lacks("a list of keys")
 
     @on_either_engine
     def ciphertext_key(self, ciphertext: bytes) -> CiphertextKey:
         """Reads name and version of a ciphertext's key, and asks nobody. It needs the native engine."""
-        raise lacks("reading a ciphertext's key", self._fallback_reason)
+        raise lacks("reading a ciphertext's key")
 
     def _last_state(self, name: str) -> KeyState:
         try:
@@ -788,7 +747,7 @@ class Client(_Records):
         for (head, payload_key), plaintext in zip(begun, given, strict=True):
             out = io.BytesIO()
             out.write(head)
-            stream.seal(payload_key, io.BytesIO(or_empty(plaintext, "the plaintext")), out)
+            stream.seal(payload_key, stream.from_bytes(plaintext), out)
             made.append(out.getvalue())
         return made, report
 
@@ -868,7 +827,7 @@ class Client(_Records):
 
         `from_key` is the key that the ciphertext must be under, like the `key` of `decrypt`.
         """
-        source, out = io.BytesIO(or_empty(ciphertext, "the ciphertext")), io.BytesIO()
+        source, out = stream.from_bytes(ciphertext), io.BytesIO()
         self.reencrypt_stream(source, out, context, key, to_context, **_given(from_key=from_key))
         return out.getvalue()
 
@@ -964,7 +923,7 @@ class Client(_Records):
         about one item is returned in its place, and an error about all is raised.
         """
         label = encode_context(context)
-        given = [(wrapped, or_empty(other, "other_data")) for wrapped, other in items]
+        given = [(wrapped, bytes(memoryview(other))) for wrapped, other in items]
         public = self.key(key, version)
         public.must_allow("wrap")
         split = [_or_error(partial(split_wrapped, wrapped)) for wrapped, _ in given]
@@ -1020,7 +979,7 @@ class Client(_Records):
         one raises `CiphertextError` before a node is asked to decrypt. Without it, whoever can replace the
         ciphertext can put one of their own there, under the public key of any key that this client may use.
         """
-        source, out = io.BytesIO(or_empty(ciphertext, "the ciphertext")), io.BytesIO()
+        source, out = stream.from_bytes(ciphertext), io.BytesIO()
         self.decrypt_stream(source, out, context, **_given(key=key))
         return out.getvalue()
 
@@ -1392,7 +1351,7 @@ class Client(_Records):
         version: int | None = None,
     ) -> tuple[bytes, Report]:
         """Decrypts as `decrypt_oaep` does, and also reports who answered and who lied."""
-        raise lacks("decryption with RSA-OAEP", self._fallback_reason)  # `oaep.py` has the reason
+        raise lacks("decryption with RSA-OAEP")  # `oaep.py` has the reason
 
     # --- tokens --------------------------------------------------------------------------------
 
@@ -1448,8 +1407,6 @@ class Client(_Records):
 
     def _work(self, key: Key, attempt: Callable[[Asking], T]) -> T:
         try:
-            if self._fallback_reason is not None:
-                _fallback.check_demands(self.key_state(key.name), self._fallback_reason)
             return self._each(lambda link: self._work_through(link, key, attempt))
         except QuorateError as error:
             if isinstance(error, RefusedError):

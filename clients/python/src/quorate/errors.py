@@ -54,7 +54,7 @@ class InvalidError(QuorateError):
 
 
 class EngineError(QuorateError):
-    """The native engine is needed and does not run, or `QUORATE_ENGINE` cannot be obeyed."""
+    """The native engine does not run, or the engine of `QUORATE_ENGINE` lacks a feature."""
 
     error_code = "setup"
 

@@ -48,18 +48,10 @@ class Mandated:
     mandate or on nodes' signatures. After any other error the change may have been made: repeat the call.
     """
 
-    #: Returns the pure engine's office once the client has fallen back.
-    _successor: Callable[[], Office | None] | None = None
-
     def __init__(self, office: Office | AsyncMandated):
         self._native = office if isinstance(office, AsyncMandated) else None
         if not isinstance(office, AsyncMandated):
             self._office = office
-
-    def _serving(self) -> AsyncMandated | None:
-        if self._successor is not None and (office := self._successor()) is not None:
-            self._office, self._native = office, None
-        return self._native
 
     @on_either_engine
     def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:

@@ -45,6 +45,8 @@ def encode_context(context: Mapping[str, str] | None) -> bytes:
         except UnicodeEncodeError:
             raise InvalidError("encryption context: names and values must be valid Unicode") from None
     pairs.sort()
+    if len(dict(pairs)) != len(pairs):
+        raise InvalidError("encryption context: a name must not occur twice")
     if len(pairs) > 32:
         raise InvalidError(f"encryption context: at most 32 pairs, got {len(pairs)}")
     for raw, text in pairs:

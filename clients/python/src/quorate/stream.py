@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import errno
+import inspect
+import io
 from collections.abc import Iterator
-from typing import Any, BinaryIO, Protocol
+from typing import Any, BinaryIO, Protocol, TypeVar
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from ._missing import or_empty
 from .errors import CiphertextError, InvalidError
+
+T = TypeVar("T")
 
 CHUNK = 65_536
 TAG = 16
@@ -24,39 +27,54 @@ class Source(Protocol):
     def read(self, size: int = -1, /) -> bytes: ...
 
 
+def from_bytes(data: bytes) -> Source:
+    """Returns a reader of a buffer. `io.BytesIO` alone would take `None` for no bytes."""
+    return io.BytesIO(data if isinstance(data, bytes) else memoryview(data).tobytes())
+
+
 def read_some(reader: Source, size: int) -> bytes:
-    """Reads once. Only the end of the input gives no bytes."""
-    data: bytes | None = reader.read(size)
+    """Reads once. Only the end of the input gives no bytes, and a reader may give more than `size`."""
+    return checked_piece(_not_awaitable(reader.read(size), "reader"))
+
+
+def checked_piece(piece: bytes | None) -> bytes:
+    """Returns a reader's result as bytes, which stay the same if the reader reuses its buffer."""
     # From a file, `None` means "not yet". Taking it for the end would encrypt a truncated plaintext.
-    if data is None and hasattr(reader, "fileno"):
-        raise TypeError("the reader is non-blocking, and has no data yet")
-    return or_empty(data, "the reader's result") or b""
+    if piece is None:
+        raise TypeError('the reader has returned None: it must block, and return b"" at its end')
+    return piece if isinstance(piece, bytes) else memoryview(piece).tobytes()
 
 
 def write_all(writer: BinaryIO, data: bytes) -> None:
     """Writes all bytes, also to an unbuffered file or socket, which may take only a part of them."""
     while data:
-        data = unwritten(writer, data, writer.write(data))
+        data = unwritten(writer, data, _not_awaitable(writer.write(data), "writer"))
 
 
-def unwritten(writer: Any, data: bytes, taken: int | None) -> bytes:
-    """Returns the bytes that are left after a write."""
-    # Only raw streams and their wrappers have `readall`. Other writers take all, whatever they return.
-    if not hasattr(writer, "readall"):
-        return b""
-    if taken:
+def unwritten(writer: Any, data: bytes, taken: object) -> bytes:
+    """Returns the bytes that are left after a write whose result was `taken`."""
+    # Only raw streams and their wrappers have `readall`.
+    if hasattr(writer, "readall"):
+        if not isinstance(taken, int) or taken <= 0:
+            raise BlockingIOError(errno.EAGAIN, "the writer is non-blocking, and takes no more data")
         return data[taken:]
-    if taken is None and not _has_descriptor(writer):
-        return b""
-    raise BlockingIOError(errno.EAGAIN, "the writer is non-blocking, and takes no more data")
+    # Such a writer may have dropped the rest, or count something else, such as compressed bytes. Going on
+    # would lose data in the first case, and a second write would repeat it in the other.
+    if type(taken) is int and taken < len(data):
+        raise OSError(
+            f"the writer reports {taken} of {len(data)} bytes: it must take all, and return their number "
+            "or None, unless it is an io.RawIOBase"
+        )
+    return b""
 
 
-def _has_descriptor(writer: Any) -> bool:
-    try:
-        writer.fileno()
-    except (AttributeError, OSError):
-        return False
-    return True
+def _not_awaitable(result: T, what: str) -> T:
+    """Refuses the result of a call that does its work only when it is awaited."""
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise TypeError(f"the {what} is asynchronous: use AsyncClient")
+    return result
 
 
 def _nonce(number: int, last: bool) -> bytes:
@@ -67,11 +85,13 @@ def _nonce(number: int, last: bool) -> bytes:
 
 def _chunks(reader: Source, size: int) -> Iterator[tuple[bytes, bool]]:
     """Blocks of `size` bytes, each with whether it is the last; an empty input is one empty block."""
+    unread = bytearray()
 
     def block() -> bytes:
-        data = b""
-        while len(data) < size and (more := read_some(reader, size - len(data))):
-            data += more
+        while len(unread) < size and (more := read_some(reader, size - len(unread))):
+            unread.extend(more)
+        data = bytes(unread[:size])
+        del unread[:size]
         return data
 
     current = block()
