@@ -15,7 +15,7 @@ KINDS = {
     "ed25519": "--purpose sign",
     "ecdsa": "--suite ecdsa-p256",
     "rsa": "--suite rsa-2048",
-    "hybrid-decrypt": "--hybrid",
+    "hybrid-decrypt": "--purpose decrypt --hybrid",
     "hybrid-wrap": "--purpose wrap --hybrid",
     "cosigned": "--purpose wrap",
 }

@@ -32,7 +32,7 @@ COMMANDS = [
     "client revoke leaver --yes",
     "cluster status",
     "key list",
-    "key create new --client client --allow-absent 1 --yes",
+    "key create new --purpose decrypt --client client --allow-absent 1 --yes",
     "key rotate rotated --allow-absent 1 --yes",
     "share refresh refreshed --allow-absent 1 --yes",
     "backup fetch copy",
@@ -94,7 +94,7 @@ def outage(cluster: Cluster, report: Report, name: str = "node-hanging") -> None
     }
     decisions: dict[str, Action] = {
         **{" ".join(line.split()[:2]): partial(cluster.operator, line) for line in COMMANDS},
-        "mandated create, command": lambda: cluster.client("key create app/new"),
+        "mandated create, command": lambda: cluster.client("key create app/new --purpose decrypt"),
         "mandated create, gateway": lambda: mandated.post("keys/fresh"),
         "mandated rotate, gateway": lambda: mandated.post("keys/k0/rotate"),
         "approved use": partial(_approved_use, cluster),

@@ -20,7 +20,7 @@ MANY_REFRESHES = 300
 IN_FLIGHT = 0.5
 
 COMMANDS = {
-    "key create new{} --client client": CEREMONY,
+    "key create new{} --purpose decrypt --client client": CEREMONY,
     "share refresh new{}": CEREMONY,
     "key rotate new{}": CEREMONY,
     "key grant new{} --client other": ORDER,
@@ -65,7 +65,8 @@ def orders(cluster: Cluster, report: Report, keys: int = 200) -> None:
     report.trips("mandated create, gateway", lambda i: mandated.post(f"keys/new{i}"), 3, CEREMONY)
     plain.stop()
     mandated.stop()
-    report.trips("mandated create, command", lambda i: cluster.client(f"key create app/new{i}"), 3, CEREMONY)
+    create = "key create app/new{} --purpose decrypt"
+    report.trips("mandated create, command", lambda i: cluster.client(create.format(i)), 3, CEREMONY)
     for line, limit in COMMANDS.items():
         report.trips(" ".join(line.split()[:2]), partial(command, line), 3, limit)
     refresh = partial(cluster.operator, "share refresh --all --yes", seconds=400)

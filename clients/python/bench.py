@@ -62,7 +62,15 @@ def cluster(programs: Path) -> Iterator[Path]:
             purpose, key = next(iter(missing.items()))
             try:
                 quorate(
-                    programs, "--home", f"{folder}/operator-1", "key", "create", key, "--purpose", purpose
+                    programs,
+                    "--home",
+                    f"{folder}/operator-1",
+                    "key",
+                    "create",
+                    key,
+                    "--purpose",
+                    purpose,
+                    "--client=client",
                 )
                 del missing[purpose]
             except RuntimeError:  # the nodes are still starting

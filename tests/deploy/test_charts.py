@@ -55,7 +55,7 @@ class Site:
         for operator in ("alice", "bob"):
             shutil.copy(bundle, self.path / operator)
         self.await_nodes()
-        self.order("key", "create", "invoices", "--client=shop")
+        self.order("key", "create", "invoices", "--purpose=decrypt", "--client=shop")
         home = {name: (self.path / "shop" / name).read_bytes() for name in ("identity.key", "founders")}
         plane.put("secrets", "shop", home)
 

@@ -201,7 +201,7 @@ class Site:
         self.founders = ",".join(f"{operator['name']}={operator['key']}" for operator in operators)
         self.shell("shop", f"FOUNDERS={self.founders}; {printed('quorate client keygen')}")
         self.order("client add ../shop/shop/client.card")
-        self.order("key create invoices --client shop")
+        self.order("key create invoices --purpose decrypt --client shop")
         self.shell("shop", "cp ../alice/.quorate/roster.json .")
         authority = Authority(shop)
         authority.issue("client")

@@ -166,7 +166,7 @@ class Site:
         (path / "haproxy.cfg").write_text(config)
         Server(("haproxy", "-db", "-f", path / "haproxy.cfg"), path / "haproxy.log", FRONT[1]).start()
         eventually(lambda: self.quorate("operator-1", "cluster", "status"))
-        self.quorate("operator-1", "key", "create", "k", "--client=client")
+        self.quorate("operator-1", "key", "create", "k", "--purpose=decrypt", "--client=client")
         ciphertext = self.quorate("client", "encrypt", "--key=k", stdin=b"hello")
         tls = self.authority.mutual_tls()
         self.gateways = {number: self._gateway(number, *tls) for number in GATEWAYS}

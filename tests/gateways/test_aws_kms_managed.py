@@ -142,7 +142,7 @@ def test_only_managers_change_only_own_keys(
     # The second name is that of a Transit door with the same prefix.
     foreign, neighbour = f"{cluster.give_mandate()}a", f"{doors.prefix}transit.1/a.1"
     for name in (foreign, neighbour):
-        cluster.client("key", "create", name)
+        cluster.client("key", "create", name, "--purpose=decrypt")
         assert outcome(kms.disable_key, KeyId=name) == "AccessDeniedException"
     assert (
         outcome(kms.create_alias, AliasName=f"alias/{foreign}", TargetKeyId=key) == "AlreadyExistsException"

@@ -170,7 +170,7 @@ def test_namesake_after_a_recovery_has_its_own_id(tmp_path: Path, messages: Modu
     launch = Launcher(cluster, tmp_path)
     try:
         cluster.start()
-        cluster.operator("key", "create", "gone", "--client=client", "--quick-deletion")
+        cluster.operator("key", "create", "gone", "--purpose=decrypt", "--client=client", "--quick-deletion")
         gone, saved = (Plugin(launch, messages, key) for key in ("gone", cluster.create_key()))
         gone_id, saved_id = (plugin.call("Encrypt", plaintext=b"seed").key_id for plugin in (gone, saved))
         cluster.operator("key", "schedule-deletion", "gone", "--after=1s", "--yes")

@@ -129,7 +129,7 @@ def test_age_and_sops_files_outlast_their_first_version(launch: Launcher) -> Non
     for name in ("age", "sops"):
         program(name)
     reader = Reader(launch, "demo")
-    reader.create_key()
+    reader.create_key("--purpose=decrypt")
     trial = recipe("gateways/age", "Try it")
     age_read, sops_read = (step for step in trial if re.search(r"age -d|sops decrypt", step.command))
     reader.follow(trial)

@@ -95,7 +95,7 @@ def round_trip(cluster: Cluster, key: str, address: str) -> None:
 
 def test_one_address_serves_clients_and_operators(pair: Pair) -> None:
     with balancer(pair.first, pair.second) as address:
-        pair.operator(address, "key", "create", "data", "--client=client")
+        pair.operator(address, "key", "create", "data", "--purpose=decrypt", "--client=client")
         pair.operator(address, "key", "create", "release", "--purpose=sign", "--client=client")
         pair.operator(address, "share", "refresh", "data")
         for _ in range(3):

@@ -77,7 +77,7 @@ def test_recreated_key_is_found_after_a_recovery(tmp_path: Path) -> None:
         cluster.start()
         prefix = cluster.give_mandate("--quick-deletion")
         transit, deleted = start_gateway(launch, f"--key-prefix={prefix}"), f"{prefix}transit.1/k.1"
-        cluster.operator("key", "create", "gone", "--client=client", "--quick-deletion")
+        cluster.operator("key", "create", "gone", "--purpose=decrypt", "--client=client", "--quick-deletion")
         cluster.operator("key", "schedule-deletion", "gone", "--after=1s", "--yes")
         transit.write("encrypt/k", **TEXT)
         cluster.client("key", "schedule-deletion", deleted, "--after=1s", "--yes")

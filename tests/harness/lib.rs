@@ -517,12 +517,12 @@ impl Cluster {
         LogTail::of(&self.log(home))
     }
 
-    /// Makes a key that all clients may use.
+    /// Makes a key that decrypts, and grants it to the client.
     ///
     /// # Panics
     /// If it is not born.
     pub fn key(&self, name: &str) {
-        let out = self.operator(&["key", "create", name]);
+        let out = self.operator(&["key", "create", name, "--purpose=decrypt", "--client=client"]);
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     }
 

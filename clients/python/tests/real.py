@@ -31,12 +31,13 @@ class RealCluster:
         for i in range(1, 6):
             self.start("quorate-node", f"node-{i}")
         for key, *purpose in (
-            ("demo",),
+            ("demo", "--purpose", "decrypt"),
             ("ids", "--purpose", "derive"),
             ("release", "--suite", "frost-ed25519"),
             ("vault", "--purpose", "wrap"),
         ):
-            self.until(lambda key=key, purpose=purpose: self.operator("key", "create", key, *purpose))
+            command = ("key", "create", key, *purpose, "--client=client")
+            self.until(lambda command=command: self.operator(*command))
 
     def start(self, program: str, home: str) -> None:
         log = (self.path / f"{home}.log").open("ab")

@@ -171,7 +171,7 @@ def test_handles_ask_nobody(home: Path, client: Client, tmp_path: Path) -> None:
 
 @on_native
 def test_names_follow_a_rotation_and_handles_stay(cluster: RealCluster, client: Client) -> None:
-    cluster.operator("key", "create", "turning", "--threshold=3", "--client=client")
+    cluster.operator("key", "create", "turning", "--purpose=decrypt", "--threshold=3", "--client=client")
     handle = client.key("turning")
     cluster.operator("key", "rotate", "turning")
     sealed = [client.encrypt("turning", b""), client.encrypt(handle, b""), handle.encrypt(b"")]

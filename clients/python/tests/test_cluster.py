@@ -123,7 +123,7 @@ def test_errors_have_the_commands_codes(cluster: RealCluster, home: Path, engine
 
     check(key, "unknown_key")
     check("demo", "wrong_purpose")
-    cluster.operator("key", "create", key, "--purpose", "sign")
+    cluster.operator("key", "create", key, "--purpose", "sign", "--client=client")
     for order, code in (
         (f"key grant {key} --client client --context app=crm", "condition_unmet"),
         (f"key ungrant {key} --client client", "not_granted"),
@@ -199,7 +199,9 @@ def patient(cluster: RealCluster) -> Iterator[Client]:
 
 def ecdsa_key(cluster: RealCluster, name: str, suite: str) -> str:
     """Creates a key whose threshold of two needs only one pair of signers."""
-    cluster.operator("key", "create", name, "--purpose", "sign", "--suite", suite, "--threshold", "2")
+    cluster.operator(
+        "key", "create", name, "--purpose", "sign", "--client=client", "--suite", suite, "--threshold", "2"
+    )
     return name
 
 
@@ -257,7 +259,9 @@ def rsa_key(cluster: RealCluster) -> rsa.RSAPrivateKey:
     """Imports the key `legacy` from the file legacy.pem, and returns it."""
     key, path = rsa.generate_private_key(65537, 2048), cluster.path / "legacy.pem"
     path.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
-    cluster.operator("key", "import", "legacy", "--purpose", "sign", "--from", str(path), "--yes")
+    cluster.operator(
+        "key", "import", "legacy", "--purpose", "sign", "--client=client", "--from", str(path), "--yes"
+    )
     return key
 
 
@@ -268,7 +272,7 @@ def test_reports_show_the_rsa_key_and_not_its_carrier(
     fingerprint, carrier = f"sha256:{hashlib.sha256(der).hexdigest()}", client.key("legacy").public_key.hex()
     importing, refreshing = str(tmp_path / "import.order"), str(tmp_path / "refresh.order")
     source = ["--purpose", "sign", "--from", str(cluster.path / "legacy.pem")]
-    cluster.operator("key", "import", "again", *source, "--order-out", importing)
+    cluster.operator("key", "import", "again", "--client=client", *source, "--order-out", importing)
     cluster.operator("share", "refresh", "legacy", "--order-out", refreshing)
     for command in (("key", "show", "legacy"), ("order", "show", importing), ("order", "show", refreshing)):
         text = cluster.operator(*command).decode()
@@ -326,7 +330,7 @@ def test_the_proofs_of_real_nodes_name_only_the_rsa_liar(
 
 
 def test_rsa_survives_outage_refresh_and_rotation(cluster: RealCluster, patient: Client) -> None:
-    cluster.operator("key", "create", "dealt", "--suite", "rsa-2048")
+    cluster.operator("key", "create", "dealt", "--suite", "rsa-2048", "--client=client")
     signature = patient.sign_rsa("dealt", b"x")
     cluster.operator("share", "refresh", "dealt")
     assert patient.sign_rsa("dealt", b"x", version=1) == signature
@@ -341,7 +345,7 @@ def test_rsa_survives_outage_refresh_and_rotation(cluster: RealCluster, patient:
 
 
 def test_versions_are_published_ahead_and_retired(cluster: RealCluster, client: Client) -> None:
-    cluster.operator("key", "create", "ahead", "--suite", "frost-ed25519")
+    cluster.operator("key", "create", "ahead", "--suite", "frost-ed25519", "--client=client")
     signature = client.sign("ahead", b"early")
     cluster.operator("key", "require", "ahead", "--publish-ahead")
     cluster.operator("key", "rotate", "ahead")
@@ -727,7 +731,7 @@ def test_both_clients_open_hybrid_data_after_a_refresh(
     cluster: RealCluster, client: Client, purpose: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     key = f"hybrid-{purpose}"
-    cluster.operator("key", "create", key, "--hybrid", "--purpose", purpose)
+    cluster.operator("key", "create", key, "--client=client", "--hybrid", "--purpose", purpose)
     encrypt = ["encrypt", "--key", key, *ARGUMENTS, *(["--symmetric"] if purpose == "wrap" else [])]
     ours, theirs = client.encrypt(key, b"ours", CONTEXT), cluster.rust(*encrypt, stdin=b"them")
     before = client.key(key)
@@ -836,7 +840,9 @@ def test_with_the_coordinator_gone(cluster: RealCluster, client: Client) -> None
 
 
 def test_keys_outlast_the_operator_who_made_them(cluster: RealCluster, tmp_path: Path) -> None:
-    cluster.until(lambda: cluster.operator("key", "create", "inherited"))
+    cluster.until(
+        lambda: cluster.operator("key", "create", "inherited", "--purpose=decrypt", "--client=client")
+    )
     cluster.operator("key", "describe", "inherited", "--alias", "archive")
     cluster.operator("share", "refresh", "inherited")
     with Client.open(cluster.home) as client:
@@ -894,7 +900,7 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
 
     public = Home(cluster.home).identity.public.hex()
     cluster.operator("group", "issuer", "pods", public)
-    cluster.operator("key", "create", "carts", "--threshold=3")
+    cluster.operator("key", "create", "carts", "--purpose=decrypt", "--client=client", "--threshold=3")
     cluster.operator("key", "grant", "carts", "--group", "pods")
     sealed = cluster.run("--home", str(cluster.operator_home), "encrypt", "--key", "carts", stdin=b"hello")
     command = [f"{BIN}/quorate", "--home", cluster.home, "issuer", "serve", rules, "--listen=127.0.0.1:0"]

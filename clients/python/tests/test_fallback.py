@@ -135,7 +135,7 @@ def test_own_pin_store_falls_back_with_warning(
 
 @on_native
 def test_fallback_refuses_keys_with_demands(cluster: RealCluster, home: Path, unforced: None) -> None:
-    cluster.operator("key", "create", "checked", "--threshold=3")
+    cluster.operator("key", "create", "checked", "--purpose=decrypt", "--client=client", "--threshold=3")
     opened = Home(home)
     (home / "quorate.toml").unlink()
     with Client(opened, timeout=60) as client:

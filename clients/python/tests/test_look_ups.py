@@ -113,7 +113,7 @@ def test_shown_deletion_counts_although_the_record_fails(
     def unreachable(*_: object) -> None:
         raise PartyError("coordinator", "unavailable", silent=True)
 
-    cluster.operator("key", "create", "fading", "--threshold=3", "--client=client")
+    cluster.operator("key", "create", "fading", "--purpose=decrypt", "--threshold=3", "--client=client")
     with Client.open(home) as client:
         client.encrypt("fading", b"")
         cluster.operator("key", "schedule-deletion", "fading", "--days=7", "--yes")

@@ -31,9 +31,9 @@ def create(cluster: RealCluster, key: str, *options: str) -> None:
 def deleted(cluster: RealCluster) -> None:
     """Makes keys that await deletion, one that is destroyed, and one that has lost its first version."""
     for key, *options in (
-        ("leaving",),
+        ("leaving", "--purpose=decrypt"),
         ("leaving-wrap", "--purpose=wrap"),
-        ("gone", "--hybrid"),
+        ("gone", "--purpose=decrypt", "--hybrid"),
         ("thinned", "--suite=rsa-oaep-2048"),
     ):
         create(cluster, key, *options, "--quick-deletion")
@@ -104,7 +104,7 @@ def test_encryption_follows_the_state_and_remembers_it_offline(
     cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     key = f"changing-{engine}"
-    create(cluster, key)
+    create(cluster, key, "--purpose=decrypt")
 
     def offline(work: Callable[[Client], object]) -> None:
         cluster.stop("coordinator")
@@ -134,7 +134,7 @@ def test_client_without_a_grant_warns_once(
     cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     key = f"withdrawn-{engine}"
-    create(cluster, key)
+    create(cluster, key, "--purpose=decrypt")
     with Client.open(home) as client:
         client.encrypt(key, b"a record")
         cluster.operator("key", "ungrant", key, "--client=client")

@@ -54,7 +54,7 @@ def each(client: Client, request: pytest.FixtureRequest) -> Each:
 @pytest.fixture(scope="module")
 def tenant_key(cluster: RealCluster) -> str:
     """A key that the client may use only in the context `tenant=a`."""
-    cluster.operator("key", "create", "tenant", "--threshold=3")
+    cluster.operator("key", "create", "tenant", "--purpose=decrypt", "--client=client", "--threshold=3")
     cluster.operator("key", "grant", "tenant", "--client", "client", "--context", "tenant=a")
     return "tenant"
 
@@ -86,7 +86,7 @@ def run(cluster: RealCluster, program: str) -> str:
 
 
 def test_claims_meet_the_conditions_of_grants(cluster: RealCluster, client: Client) -> None:
-    cluster.operator("key", "create", "claimed", "--threshold=3")
+    cluster.operator("key", "create", "claimed", "--purpose=decrypt", "--client=client", "--threshold=3")
     cluster.operator("key", "grant", "claimed", "--client", "client", "--claim", "user=zoë")
     sealed, zoe = client.encrypt("claimed", b"hello"), client.with_claims({"user": "zoë"})
     assert zoe.decrypt(sealed) == asyncio.run(AsyncClient(zoe).decrypt(sealed)) == b"hello"
@@ -98,7 +98,7 @@ def test_claims_meet_the_conditions_of_grants(cluster: RealCluster, client: Clie
 
 
 def test_calls_wait_for_their_approval(cluster: RealCluster, client: Client) -> None:
-    cluster.operator("key", "create", "guarded", "--threshold=3", "--purpose", "sign")
+    cluster.operator("key", "create", "guarded", "--client=client", "--threshold=3", "--purpose", "sign")
     cluster.operator("key", "require-approval", "guarded", "--approver", cluster.operator_home.name)
     asked: list[AskedUse] = []
 
@@ -124,7 +124,7 @@ def test_calls_wait_for_their_approval(cluster: RealCluster, client: Client) -> 
 
 
 def test_journal_agrees_with_the_logs(cluster: RealCluster, client: Client, tmp_path: Path) -> None:
-    cluster.operator("key", "create", "journaled", "--threshold=3")
+    cluster.operator("key", "create", "journaled", "--purpose=decrypt", "--client=client", "--threshold=3")
     sealed, journal = client.encrypt("journaled", b"hello"), tmp_path / "journal"
     with Client.open(cluster.home, journal=journal) as journaling:
         assert journaling.decrypt(sealed) == b"hello"
@@ -141,7 +141,7 @@ def test_journal_agrees_with_the_logs(cluster: RealCluster, client: Client, tmp_
 def test_client_follows_demands_for_cosignatures_and_canaries(
     cluster: RealCluster, client: Client, caplog: pytest.LogCaptureFixture
 ) -> None:
-    cluster.operator("key", "create", "demanding", "--threshold=3")
+    cluster.operator("key", "create", "demanding", "--purpose=decrypt", "--client=client", "--threshold=3")
     sealed = client.encrypt("demanding", b"hello")
     cluster.operator("key", "require", "demanding", "--cosignatures", "2")
     assert client.decrypt(sealed) == b"hello"
@@ -154,7 +154,7 @@ def test_client_follows_demands_for_cosignatures_and_canaries(
 
 
 def test_signer_follows_rotations_and_aliases(cluster: RealCluster, client: Client) -> None:
-    cluster.operator("key", "create", "rotated", "--threshold=3", "--purpose", "sign")
+    cluster.operator("key", "create", "rotated", "--client=client", "--threshold=3", "--purpose", "sign")
     cluster.operator("key", "describe", "rotated", "--alias", "signer")
     for name in ("rotated", "signer"):
         client.verify("rotated", b"m", client.sign(name, b"m"), version=1)

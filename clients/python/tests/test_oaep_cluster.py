@@ -26,7 +26,7 @@ def private(cluster: RealCluster) -> RSAPrivateKey:
     key, path = private_key(2048), cluster.path / "inbox.pem"
     path.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     source = ("--purpose", "decrypt", "--from", str(path))
-    cluster.operator("key", "import", "inbox", *source, "--threshold=3", "--yes")
+    cluster.operator("key", "import", "inbox", "--client=client", *source, "--threshold=3", "--yes")
     cluster.operator("key", "rotate", "inbox")
     return key
 

@@ -83,8 +83,10 @@ async fn outage_never_looks_like_an_unknown_key() {
     cluster.start_coordinator().await.unwrap();
     cluster.settle().await.unwrap();
     let on_two = "--committee 1,2 --threshold 2 --acknowledge-fragile --danger-concentrated";
-    let create = format!("key create small --purpose sign {on_two}");
-    for line in [create.as_str(), "key create off --purpose sign", "key disable off"] {
+    let create = format!("key create small --purpose sign --client client {on_two}");
+    for line in
+        [create.as_str(), "key create off --purpose sign --client client", "key disable off"]
+    {
         let output = run(&cluster, "operator-1", line);
         assert!(output.status.success(), "{output:?}");
     }

@@ -20,7 +20,7 @@ impl Running {
         cluster.start_coordinator().await.expect("a coordinator");
         cluster.settle().await.expect("serving nodes");
         let running = Self { cluster, dir };
-        running.run("operator-1", "key create payroll", 0);
+        running.run("operator-1", "key create payroll --purpose decrypt --client client", 0);
         running
     }
 
@@ -107,7 +107,7 @@ async fn encrypt_warns_of_a_changed_grant() {
 async fn rotation_warns_that_signing_ends() {
     let running = Running::start().await;
     for (line, warns) in [
-        ("key create root --purpose sign", false),
+        ("key create root --purpose sign --client client", false),
         ("key rotate payroll --order-out payroll.order", false),
         ("order show payroll.order", false),
         ("key rotate root --order-out root.order", true),
@@ -115,7 +115,7 @@ async fn rotation_warns_that_signing_ends() {
         ("key schedule-rotation root --every 90d", true),
         ("key schedule-rotation root --end", false),
         ("key rotate root", true),
-        ("key create root --purpose sign --version 3", true),
+        ("key create root --purpose sign --client client --version 3", true),
     ] {
         let text = running.run("operator-1", line, 0);
         assert_eq!(text.contains("never sign"), warns, "{line}: {text}");
@@ -145,7 +145,7 @@ async fn rotation_says_what_changes_for_callers() {
         ("root", "--purpose sign", "`verify --key-version N`"),
         ("inbox", "--suite rsa-oaep-2048", "`decrypt --key-version N`"),
     ] {
-        assert!(is_silent(&format!("key create {key} {kind}")));
+        assert!(is_silent(&format!("key create {key} --client client {kind}")));
         warns("operator-1", &format!("key rotate {key}"), key, effect);
     }
     for line in [

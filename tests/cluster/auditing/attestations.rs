@@ -30,7 +30,7 @@ fn assert_has(text: &str, expected: &str) {
 fn damaged_disks_are_found_while_nodes_serve() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");
-    ok(&operator(&cluster, "key create release --purpose sign"));
+    ok(&operator(&cluster, "key create release --purpose sign --client client"));
     let sound = ok(&operator(&cluster, "share status --prove --check"));
     assert_has(&sound, "2 key versions: 2 proven by all");
     assert_has(&stderr(&run(&cluster, "client", "share status --prove")), "to operators");

@@ -23,8 +23,8 @@ const SETTLED: Duration = Duration::from_secs(120);
 #[ignore = "long"]
 async fn honest_use_raises_no_alarm() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
-    ok(&run(&cluster, "operator-1", "key create release --purpose sign"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
+    ok(&run(&cluster, "operator-1", "key create release --purpose sign --client client"));
     use_with_journal(&cluster).await;
     filters_select_uses(&cluster);
     owners_see_only_what_their_grants_cover(&cluster);
@@ -53,14 +53,18 @@ async fn honest_use_raises_no_alarm() {
 fn query_for_decryptions_names_clients_and_includes_wrap_keys() {
     let cluster = Cluster::of(3).threshold(2).start();
     for purpose in ["decrypt", "wrap"] {
-        ok(&run(&cluster, "operator-1", &format!("key create {purpose} --purpose {purpose}")));
+        ok(&run(
+            &cluster,
+            "operator-1",
+            &format!("key create {purpose} --purpose {purpose} --client client"),
+        ));
         let (plain, sealed) = (cluster.home("plain"), cluster.home(&format!("{purpose}.qrt")));
         fs::write(&plain, "payroll").unwrap();
         let (plain, sealed) = (plain.display(), sealed.display());
         ok(&run(&cluster, "client", &format!("encrypt --key {purpose} {plain} --out {sealed}")));
         assert_eq!(ok(&run(&cluster, "client", &format!("decrypt {sealed}"))), "payroll");
     }
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
     ok(&run(&cluster, "client", "derive --key ids --encoding hex"));
 
     for (filter, operations) in [

@@ -99,7 +99,7 @@ fn mandate_holder_counts_without_a_grant() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");
     ok(&operator(&cluster, "mandate give shop/ --client=client --quota=5"));
-    ok(&run(&cluster, "client", "key create shop/a"));
+    ok(&run(&cluster, "client", "key create shop/a --purpose decrypt"));
     for key in ["shop/a", "demo"] {
         ok(&operator(&cluster, &format!("key ungrant {key} --client client")));
     }

@@ -70,7 +70,14 @@ fn edited_dropped_reordered_and_rewound_logs_are_named() {
         image
     });
     cluster.wait_until_serving();
-    ok(&cluster.operator(&["key", "create", "demo", "--yes"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--yes",
+    ]));
     verify(&cluster, &[]).finds(0, &[]);
     // From here on, only the witnesses remember the logs.
     std::fs::remove_dir_all(cluster.home("operator-1/pins")).unwrap();

@@ -179,10 +179,10 @@ fn parts_agree_with_the_whole_whatever_is_lost() {
     ["a", "b"].iter().for_each(|key| cluster.key(key));
     ok(&start(&cluster, &desk.seeds(1), &[]));
     for line in [
-        "key create c --hybrid",
+        "key create c --purpose decrypt --client client --hybrid",
         "key rotate a",
         "share refresh b",
-        "key create d --quick-deletion",
+        "key create d --purpose decrypt --client client --quick-deletion",
         "key schedule-deletion d --after 1h --yes",
     ] {
         ok(&cluster.operator(&line.split(' ').collect::<Vec<_>>()));
@@ -276,7 +276,14 @@ fn orders_need_signers_and_every_node() {
 #[ignore = "long"]
 fn destroyed_key_is_in_no_later_generation() {
     let (cluster, desk) = (Cluster::of(3).threshold(2).start(), Desk::new());
-    ok(&cluster.operator(&["key", "create", "gone", "--quick-deletion"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "gone",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]));
     ok(&start(&cluster, &desk.seeds(1), &[]));
     ok(&cluster.operator(&["key", "schedule-deletion", "gone", "--after", "1s", "--yes"]));
     let show = || ok(&cluster.operator(&["key", "show", "gone"]));

@@ -21,7 +21,7 @@ const PURPOSES: [&str; 4] = ["decrypt", "derive", "sign", "wrap"];
 fn drills_find_the_threshold_and_disturb_nothing() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     for purpose in PURPOSES {
-        ok(&cluster.operator(&["key", "create", purpose, "--purpose", purpose]));
+        ok(&cluster.operator(&["key", "create", purpose, "--purpose", purpose, "--client=client"]));
     }
     fs::create_dir(cluster.home("scratch")).unwrap();
     two_nodes_yield_nothing(&cluster);

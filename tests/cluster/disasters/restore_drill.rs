@@ -17,9 +17,9 @@ use std::{
 fn restore_drill_proves_both_halves_without_harm() {
     let cluster = Cluster::of(5).threshold(3).start();
     for purpose in ["decrypt", "derive", "sign", "wrap"] {
-        ok(&cluster.operator(&["key", "create", purpose, "--purpose", purpose]));
+        ok(&cluster.operator(&["key", "create", purpose, "--purpose", purpose, "--client=client"]));
     }
-    ok(&cluster.operator(&["key", "create", "ecdsa", "--suite", "ecdsa-p256"]));
+    ok(&cluster.operator(&["key", "create", "ecdsa", "--suite", "ecdsa-p256", "--client=client"]));
     let sealed = cluster.encrypt("decrypt", b"secret");
     back_up(&cluster);
     let before = untouched(&cluster);

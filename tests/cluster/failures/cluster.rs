@@ -136,13 +136,21 @@ fn only_granted_unrevoked_clients_use_a_key() {
 #[test]
 fn two_operators_sign_what_one_cannot_order() {
     let cluster = Cluster::of(3).threshold(2).operators(2).start();
-    let out = cluster.operator(&["key", "create", "demo"]);
+    let out = cluster.operator(&["key", "create", "demo", "--purpose=decrypt", "--client=client"]);
     assert!(out.status.success(), "{}", stderr(&out));
     assert!(String::from_utf8_lossy(&out.stdout).contains("proposed, and signed by 1 of 2"));
     assert!(!cluster.operator(&["key", "show", "demo"]).status.success(), "a proposal is no key");
     let file = cluster.home("order.txt");
     let file = file.to_str().unwrap();
-    let out = cluster.operator(&["key", "create", "demo", "--order-out", file]);
+    let out = cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--order-out",
+        file,
+    ]);
     assert!(out.status.success(), "{}", stderr(&out));
     let out = cluster.operator(&["order", "submit", file]);
     assert_eq!(code(&out), Some(1), "one signature is not enough: {}", stderr(&out));
@@ -165,7 +173,7 @@ fn two_operators_sign_what_one_cannot_order() {
 fn key_creation_waits_for_every_member() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.kill(3);
-    let out = cluster.operator(&["key", "create", "demo"]);
+    let out = cluster.operator(&["key", "create", "demo", "--purpose=decrypt", "--client=client"]);
     assert_ne!(code(&out), Some(0));
     assert!(stderr(&out).contains('3'), "it says who is missing: {}", stderr(&out));
     cluster.start_node(3);
@@ -173,7 +181,7 @@ fn key_creation_waits_for_every_member() {
     let out = cluster.operator(&["order", "list", "--output", "json"]);
     assert!(String::from_utf8_lossy(&out.stdout).contains("create-key"));
     // A new order for the same name continues its chain.
-    let out = cluster.operator(&["key", "create", "demo"]);
+    let out = cluster.operator(&["key", "create", "demo", "--purpose=decrypt", "--client=client"]);
     assert!(out.status.success(), "{}", stderr(&out));
     let sealed = cluster.encrypt("demo", b"late");
     assert_eq!(cluster.decrypt(&sealed).stdout, b"late");

@@ -254,7 +254,8 @@ fn order_file(cluster: &Cluster) -> String {
 fn creation_survives_any_kill_at_each_step() {
     let order = |cluster: &Cluster, times| {
         let key = format!("born-{times}");
-        let command = written(cluster, &["key", "create", &key]);
+        let command =
+            written(cluster, &["key", "create", &key, "--purpose=decrypt", "--client=client"]);
         (key, command)
     };
     each_is_killed_at_each_step(5, &Ceremony { steps: &BIRTH, order });
@@ -280,7 +281,7 @@ fn import_survives_any_kill_at_each_step() {
         std::fs::write(&file, scalar).expect("a file can be written");
         let file = file.to_str().expect("a path");
         let import = ["key", "import", &key, "--from", file];
-        let draft = ["--purpose", "decrypt", "--order-out", &order];
+        let draft = ["--purpose", "decrypt", "--client", "client", "--order-out", &order];
         ok(&cluster.operator(&[&import[..], &draft].concat()));
         let command = [&import[..], &["--order", &order, "--yes"]].concat();
         let command = command.into_iter().map(str::to_owned).collect();

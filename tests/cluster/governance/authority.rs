@@ -141,7 +141,11 @@ fn withdrawal_at_one_node_fails_and_still_spreads() {
         let client = keygen(&cluster, "client", name);
         ok(&run(&cluster, "operator-1", &format!("client add {client}")));
     }
-    ok(&run(&cluster, "operator-1", "key create k --client client --client eve --client mallory"));
+    ok(&run(
+        &cluster,
+        "operator-1",
+        "key create k --purpose decrypt --client client --client eve --client mallory",
+    ));
     let sealed = cluster.encrypt("k", PLAINTEXT);
     assert!(decrypts(&cluster, "eve", &sealed));
     let withdrawals = ["key ungrant k --client eve", "client revoke mallory"];
@@ -231,7 +235,7 @@ fn who_owns_doubts_a_disabling_that_a_quorum_has_missed() {
 fn withdrawals_need_a_committee_of_which_nobody_answers() {
     let mut cluster = Cluster::of(7).threshold(2).start();
     let exit = |cluster: &Cluster, line: &str| run(cluster, "operator-1", line).status.code();
-    let create = "key create --acknowledge-fragile --committee";
+    let create = "key create --purpose decrypt --client client --acknowledge-fragile --committee";
     ok(&run(&cluster, "operator-1", &format!("{create} 1,2,3 near")));
     // With a node away, the others name their committees and cache them.
     cluster.kill(4);
@@ -256,7 +260,8 @@ fn revocation_counts_keys_that_only_a_home_or_the_coordinator_knows() {
     let revoke = |cluster: &Cluster, home: &str, client: &str| {
         run(cluster, home, &format!("--strict client revoke {client} --yes")).status.code()
     };
-    let create = "key create --committee 4,5 --threshold 2 --acknowledge-fragile --yes";
+    let create = "key create --purpose decrypt --client a --client b --client c \
+        --committee 4,5 --threshold 2 --acknowledge-fragile --yes";
     ok(&run(&cluster, "operator-1", &format!("{create} moved")));
     // This home's pin stays at the two nodes that the key leaves.
     let homes = ["operator-1", "unaware"].map(|home| cluster.home(home));
@@ -293,7 +298,8 @@ fn revocation_counts_keys_that_only_an_earlier_signers_home_knows() {
         ok(&order(&cluster, ["operator-1", "operator-2"], &format!("client add {client}")).1);
     }
     (1..=3).for_each(|node| cluster.kill(node));
-    let create = "key create hidden --committee 4,5 --threshold 2 --acknowledge-fragile --yes";
+    let create = "key create hidden --purpose decrypt --client a --client b \
+        --committee 4,5 --threshold 2 --acknowledge-fragile --yes";
     ok(&order(&cluster, ["operator-1", "operator-2"], create).1);
     (4..=5).for_each(|node| cluster.kill(node));
     cluster.stop_coordinator_hard();
@@ -316,11 +322,14 @@ fn revocation_counts_keys_that_only_an_earlier_signers_home_knows() {
 fn silent_committee_counts_for_any_version() {
     let fragile = "--acknowledge-fragile --committee";
     let scheduled = [
-        format!("key create k {fragile} 5,6,7"),
+        format!("key create k --purpose decrypt --client client {fragile} 5,6,7"),
         "key schedule-rotation k --every 10s --times 2".into(),
         "key schedule-deletion k --version 1,2 --yes".into(),
     ];
-    let split = [format!("key create k {fragile} 1,2,3"), format!("key rotate k {fragile} 5,6,7")];
+    let split = [
+        format!("key create k --purpose decrypt --client client {fragile} 1,2,3"),
+        format!("key rotate k {fragile} 5,6,7"),
+    ];
     for orders in [&scheduled[..], &split[..]] {
         let mut cluster = Cluster::of(7).threshold(2).start();
         for line in orders {
@@ -340,7 +349,8 @@ fn member_without_a_share_names_its_silent_peers() {
     for members in ["1,2,3,4,5", "1,3,4,5"] {
         let mut cluster = Cluster::of(5).threshold(3).start();
         // In the committee of the first version, node 1 alone proves a withdrawal.
-        let create = "key create k --threshold 2 --committee 1,2 --acknowledge-fragile";
+        let create = "key create k --purpose decrypt --client client --threshold 2 \
+            --committee 1,2 --acknowledge-fragile";
         ok(&run(&cluster, "operator-1", create));
         let withdrawals = ["key disable k", "client revoke client --yes"].map(|line| {
             let file = path(&cluster, &line.replace(' ', "-"));
@@ -460,7 +470,8 @@ fn nodes_that_missed_a_withdrawal_write_no_seal() {
 fn former_members_of_a_moved_key_write_no_seal() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     keygen(&cluster, "operator", "new");
-    let create = "key create k --committee 1,2,3 --threshold 2 --acknowledge-fragile --yes";
+    let create = "key create k --purpose decrypt --client client --committee 1,2,3 \
+        --threshold 2 --acknowledge-fragile --yes";
     ok(&run(&cluster, "operator-1", create));
     ok(&run(&cluster, "operator-1", "share reshare k --committee 3,4,5 --yes"));
     [4, 5].into_iter().for_each(|node| cluster.kill(node));
@@ -703,7 +714,7 @@ fn three_operators_approve_side_by_side_and_seal() {
     propose("operator-3", &format!("client add {beta}"), "b.order");
     ok(&approve("a.order"));
     ok(&approve("b.order"));
-    propose("operator-1", "key create k --client client", "k.order");
+    propose("operator-1", "key create k --purpose decrypt --client client", "k.order");
     ok(&approve("k.order"));
     let sealed = cluster.encrypt("k", PLAINTEXT);
 
@@ -732,7 +743,7 @@ fn three_operators_approve_side_by_side_and_seal() {
     // Operator 1 leaves, and signs one more key while the roster awaits its second signature.
     let remove = format!("cluster operator remove operator-1 --yes --roster-out {roster}");
     assert!(ok(&run(&cluster, "operator-3", &remove)).contains("SEALS"));
-    propose("operator-1", "key create late --client client", "late.order");
+    propose("operator-1", "key create late --purpose decrypt --client client", "late.order");
     ok(&approve("late.order"));
     let late = cluster.encrypt("late", PLAINTEXT);
     ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));

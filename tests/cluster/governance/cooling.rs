@@ -54,7 +54,10 @@ fn until_stage(cluster: &Cluster, order: &str, stage: &str) {
 fn orders_wait_and_one_operator_vetoes() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     for key in ["demo", "vault"] {
-        ok(&order(&cluster, &["key", "create", key, "--exportable", "--client", "client"]));
+        ok(&order(
+            &cluster,
+            &["key", "create", key, "--purpose=decrypt", "--exportable", "--client", "client"],
+        ));
     }
     let sealed = cluster.encrypt("demo", b"secret");
     ok(&order(&cluster, &["cooling-off", "set", "3s"]));
@@ -156,7 +159,7 @@ fn orders_wait_and_one_operator_vetoes() {
 #[ignore = "ci"]
 fn roster_is_resumed_and_reaches_a_returning_node() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
-    ok(&order(&cluster, &["key", "create", "demo", "--client", "client"]));
+    ok(&order(&cluster, &["key", "create", "demo", "--purpose=decrypt", "--client", "client"]));
     ok(&order(&cluster, &["cooling-off", "set", "3s"]));
     cluster.kill(3);
     let roster = announced(
@@ -196,7 +199,7 @@ fn rules_and_vetoes_reach_nodes_added_months_later() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();
     let keys = ["frozen", "approved", "narrowed", "free"];
     for key in keys {
-        ok(&order(&cluster, &["key", "create", key, "--client", "client"]));
+        ok(&order(&cluster, &["key", "create", key, "--purpose=decrypt", "--client", "client"]));
     }
     let grant = |context| ["key", "grant", "narrowed", "--client", "client", "--context", context];
     let uses = [

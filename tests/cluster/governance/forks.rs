@@ -135,8 +135,11 @@ fn forks(cluster: &Cluster) -> Vec<String> {
 fn retries_converge_and_a_rival_has_a_remedy() {
     let cluster = &mut Cluster::of(5).threshold(3).start();
     cluster.key("old");
-    let (create, rotate) = ("key create new --client client", "key rotate old");
-    let rivals = ("key create rival --purpose sign", "key create rival");
+    let (create, rotate) = ("key create new --purpose decrypt --client client", "key rotate old");
+    let rivals = (
+        "key create rival --purpose sign --client client",
+        "key create rival --purpose decrypt --client client",
+    );
     split(cluster, &[(create, create), (rotate, rotate), rivals]);
 
     let mut found = Vec::new();
@@ -170,7 +173,7 @@ fn retries_converge_while_the_deciding_node_is_down() {
 /// Gives each of two attempts to two nodes, and stops any further node.
 fn tie(nodes: u16) {
     let cluster = &mut Cluster::of(nodes).threshold(2).start();
-    let create = "key create tied --client client --allow-absent 1 --yes";
+    let create = "key create tied --purpose decrypt --client client --allow-absent 1 --yes";
     let files = ["first", "second"].map(|name| cluster.home(name).display().to_string());
     for file in &files {
         done(cluster, &words(&format!("{create} --order-out {file}")));
@@ -198,7 +201,7 @@ fn tie(nodes: u16) {
 #[ignore = "long"]
 fn one_more_attempt_ends_any_split() {
     let cluster = &mut Cluster::of(5).threshold(3).start();
-    let create = |key: &str| format!("key create {key} --client client");
+    let create = |key: &str| format!("key create {key} --purpose decrypt --client client");
     let splits = [("pairs", [1, 1, 2, 2, 3]), ("singles", [1, 2, 3, 4, 5])];
     let file = |cluster: &Cluster, key, attempt| {
         cluster.home(&format!("{key}-{attempt}")).display().to_string()
@@ -237,7 +240,10 @@ fn attempts_on_other_nodes_never_replace_a_key() {
     let cluster = &mut Cluster::of(5).threshold(3).start();
     let create = |nodes: &str| {
         let risks = "--danger-concentrated --acknowledge-fragile --yes";
-        format!("key create z --client client --threshold 2 --committee {nodes} {risks}")
+        format!(
+            "key create z --purpose decrypt --client client --threshold 2 \
+                --committee {nodes} {risks}"
+        )
     };
     let [second, third] = ["second", "third"].map(|name| cluster.home(name).display().to_string());
     done(cluster, &words(&format!("{} --order-out {second}", create("3,4"))));

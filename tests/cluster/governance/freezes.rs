@@ -26,9 +26,16 @@ fn administer(cluster: &Cluster, node: u16, args: &[&str]) {
 fn one_person_freezes_and_a_quorum_decides() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let client = ok(&cluster.client(&["client", "id"], b""));
-    let proposed = json(
-        &cluster.operator(&["--output", "json", "key", "create", "demo", "--client", "client"]),
-    );
+    let proposed = json(&cluster.operator(&[
+        "--output",
+        "json",
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client",
+        "client",
+    ]));
     let approve = |cluster: &Cluster, order: &serde_json::Value| {
         let args = ["order", "approve", order.as_str().unwrap(), "--yes"];
         ok(&cluster.quorate("operator-2", &args, b""))

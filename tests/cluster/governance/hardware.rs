@@ -42,7 +42,7 @@ fn operators_order_and_recover_with_ssh_keys() {
     }
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let desk = Desk::new(&cluster);
-    desk.order("key create files --client client");
+    desk.order("key create files --purpose decrypt --client client");
     let ciphertext = cluster.encrypt("files", b"secret");
 
     // No roster binds a key that cannot sign.
@@ -61,7 +61,7 @@ fn operators_order_and_recover_with_ssh_keys() {
     assert!(!shown.contains(".ssh-"), "{shown}");
 
     // The identity file, as an earlier release would use it, adds nothing to Bob's signature.
-    ok(&desk.run(BOB, "key create other --client client --order-out other"));
+    ok(&desk.run(BOB, "key create other --purpose decrypt --client client --order-out other"));
     assert_has(&ends(&desk.without_agent(ALICE, "order sign other --yes"), 1), "names no agent");
     sign_with_the_file(&cluster.home(ALICE), &desk.dir.join("other"));
     assert!(!desk.run(BOB, "order submit other").status.success());

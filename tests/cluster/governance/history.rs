@@ -51,7 +51,7 @@ fn daily_commands_read_no_orders_of_other_keys() {
     let expected = [
         // The check before signing reads the one client again.
         (add.as_str(), 1 + 1),
-        ("key create demo", 2),
+        ("key create demo --purpose decrypt --client client --client app", 2),
         // The check before signing reads the order that has created this key.
         ("key rotate demo", 2 + 1),
         ("group add web app", 2),
@@ -109,7 +109,7 @@ fn changes(orders: &[Value]) -> Value {
 fn history_names_signers_and_changes() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     order(&cluster, &format!("client add alpha {}", public(1)));
-    order(&cluster, "key create demo --client client");
+    order(&cluster, "key create demo --purpose decrypt --client client");
     order(&cluster, "key describe demo --alias pay");
     order(&cluster, "key grant demo --client alpha");
     order(&cluster, "share refresh demo");

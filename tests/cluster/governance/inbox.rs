@@ -74,7 +74,11 @@ fn operators_propose_and_approve_without_files() {
 #[test]
 fn failed_reshare_is_stale_after_a_later_one() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
-    ok(&approve(&cluster, BOB, &propose(&cluster, "key create k")));
+    ok(&approve(
+        &cluster,
+        BOB,
+        &propose(&cluster, "key create k --purpose decrypt --client client"),
+    ));
     cluster.kill(5);
     let failed = propose(&cluster, "share refresh k");
     fails(&approve(&cluster, BOB, &failed), 1, "--allow-absent-once 1");
@@ -89,7 +93,10 @@ fn failed_reshare_is_stale_after_a_later_one() {
 }
 
 fn an_application_gets_its_key(cluster: &Cluster) {
-    let id = propose(cluster, &format!("key create k --new-client {}", keygen(cluster, "shop")));
+    let id = propose(
+        cluster,
+        &format!("key create k --purpose decrypt --new-client {}", keygen(cluster, "shop")),
+    );
     let status = json(&run(cluster, BOB, "--output json cluster status"));
     let mend = format!("quorate order approve {id}");
     let is_notice =
@@ -108,7 +115,7 @@ fn an_application_gets_its_key(cluster: &Cluster) {
     let (_, key) = shown.split_once("CREATE KEY k").unwrap();
     let labels = key.lines().skip(1).filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
     assert_eq!(labels.collect::<Vec<_>>(), ["held by", "used by", "signed"], "{shown}");
-    let id = propose(cluster, "key create risky --exportable");
+    let id = propose(cluster, "key create risky --purpose decrypt --client client --exportable");
     let risky = approve(cluster, ALICE, &id);
     assert!(stderr(&risky).contains("EXPORTABLE"), "{}", stderr(&risky));
     assert!(ok(&run(cluster, BOB, &format!("order pending {id}"))).contains("  epochs  "));
@@ -155,7 +162,7 @@ fn rejected_withdrawn_and_stale_orders_are_not_signed(cluster: &Cluster) {
 
 fn no_order_is_stranded(cluster: &Cluster) {
     // Bob signs and submits nothing, and even reports that he has.
-    let id = propose(cluster, "key create late --client shop");
+    let id = propose(cluster, "key create late --purpose decrypt --client shop");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let bob = Operator::open(cluster.home(BOB), None, &Via::default()).unwrap();
         let inbox = Inbox::new(&bob);
@@ -174,7 +181,7 @@ fn no_order_is_stranded(cluster: &Cluster) {
     assert_eq!(ok(&approve(cluster, ALICE, &id)).trim(), "done: late");
     assert_eq!(ok(&approve(cluster, CAROL, &id)).trim(), "done before");
 
-    let id = propose(cluster, "key create raced --client shop");
+    let id = propose(cluster, "key create raced --purpose decrypt --client shop");
     let racers =
         [BOB, CAROL].map(|home| cluster.start_quorate(home, &["order", "approve", &id, "--yes"]));
     for racer in racers {

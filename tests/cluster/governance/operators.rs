@@ -138,7 +138,10 @@ fn impossible_plans_are_refused_before_signing() {
             "--allow-absent is at most",
         ),
         (&["share", "drain", "9"], "node 9 is not in the roster"),
-        (&["key", "create", "other", "--threshold", "9"], "threshold"),
+        (
+            &["key", "create", "other", "--purpose=decrypt", "--client=client", "--threshold", "9"],
+            "threshold",
+        ),
     ];
     for (plan, why) in plans {
         let out = cluster.operator(plan);

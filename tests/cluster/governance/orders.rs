@@ -38,7 +38,19 @@ fn identity_of<'a>(shown: &'a str, text: &str) -> &'a str {
 fn signers_see_changes_to_the_current_epoch() {
     let mut cluster = Cluster::of(6).threshold(3).operators(3).start();
     let order = path(&cluster, "order");
-    both(&cluster, &order, &["key", "create", "demo", "--committee", "1,2,3,4,5"]);
+    both(
+        &cluster,
+        &order,
+        &[
+            "key",
+            "create",
+            "demo",
+            "--purpose=decrypt",
+            "--client=client",
+            "--committee",
+            "1,2,3,4,5",
+        ],
+    );
     // The first operator has the first epoch pinned from here on.
     ok(&cluster.operator(&["who-owns", "demo"]));
     both(&cluster, &order, &["share", "refresh", "demo"]);
@@ -120,7 +132,7 @@ fn default_grant_to_all_clients_warns() {
     assert!(!named.contains("every known client"), "{named}");
 
     // The client has the key by default, so a grant to it changes nothing.
-    both(&cluster, &order, &["key", "create", "demo"]);
+    both(&cluster, &order, &["key", "create", "demo", "--purpose=decrypt", "--client=client"]);
     let file = path(&cluster, "grant");
     let out =
         cluster.operator(&["key", "grant", "demo", "--client", "client", "--order-out", &file]);
@@ -134,17 +146,21 @@ fn default_grant_to_all_clients_warns() {
 fn stale_orders_must_be_written_again() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let order = path(&cluster, "order");
-    both(&cluster, &order, &["key", "create", "old"]);
+    both(&cluster, &order, &["key", "create", "old", "--purpose=decrypt", "--client=client"]);
     let dir = path(&cluster, "stale");
     std::fs::create_dir(&dir).expect("a directory");
     // The coordinator refuses the creation, and the command itself refuses the grant.
-    let create = ["key", "create", "new"];
+    let create = ["key", "create", "new", "--purpose=decrypt", "--client=client"];
     let grant = ["key", "grant", "old", "--client", "client", "--days", "9"];
     for command in [&create[..], &grant[..]] {
         let file = format!("{dir}/{}.order", command[2]);
         ok(&cluster.operator(&[command, &["--order-out", file.as_str()][..]].concat()));
     }
-    both(&cluster, &order, &["key", "create", "new", "--grant-days", "5"]);
+    both(
+        &cluster,
+        &order,
+        &["key", "create", "new", "--purpose=decrypt", "--client=client", "--grant-days", "5"],
+    );
     both(&cluster, &order, &["key", "grant", "old", "--client", "client", "--days", "5"]);
     ok(&cluster.quorate("operator-2", &["order", "sign", &dir, "--yes"], b""));
     let said = stderr(&cluster.quorate("operator-2", &["order", "submit", &dir], b""));
@@ -185,7 +201,10 @@ fn directory_of_orders_is_signed_and_submitted() {
     for k in 0..KEYS {
         let (name, file) = (format!("key-{k:02}"), format!("{births}/key-{k:02}.order"));
         let committee = ["--committee", "1,2,3,4,5", "--order-out", &file];
-        ok(&cluster.operator(&[&["key", "create", &name], &committee[..]].concat()));
+        ok(&cluster.operator(
+            &[&["key", "create", &name, "--purpose=decrypt", "--client=client"], &committee[..]]
+                .concat(),
+        ));
     }
     let alone = submit(&births);
     assert!(!alone.status.success() && stderr(&alone).contains("12 keys failed"), "{alone:?}");

@@ -194,7 +194,7 @@ fn twenty_keys_take_one_apply_and_approval() {
     assert!(!opens(cluster, "c0", &unused) && !opens(cluster, "client", &unused));
 
     // An application's key is no drift, and no file states it.
-    ok(&run(cluster, "c9", "key create app/own"));
+    ok(&run(cluster, "c9", "key create app/own --purpose decrypt"));
     assert_eq!(ask(cluster, "plan FILE --check")["left_alone"], json!(["client client"]));
     write(cluster, &format!("{text}[keys.\"app/own\"]\n"));
     let refused = run(cluster, "operator-1", "apply FILE --yes");

@@ -219,7 +219,18 @@ fn walls_stand(compose: &Compose) {
 }
 
 fn a_file_needs_three(compose: &Compose) {
-    let born = compose.quorate(&["--home", "/operator/operator-1", "key", "create", "demo"], b"");
+    let born = compose.quorate(
+        &[
+            "--home",
+            "/operator/operator-1",
+            "key",
+            "create",
+            "demo",
+            "--purpose=decrypt",
+            "--client=client",
+        ],
+        b"",
+    );
     let said = String::from_utf8_lossy(&born.stdout).into_owned();
     assert!(born.status.success(), "{said}{}", String::from_utf8_lossy(&born.stderr));
     assert!(said.contains("demo version 1 is created: 3 of 5 nodes use it"), "{said}");

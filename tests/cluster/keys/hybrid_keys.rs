@@ -65,14 +65,20 @@ fn a_key_becomes_hybrid_and_stays_so() {
     for (options, words) in [
         ("--purpose sign", "only a key that wraps or decrypts"),
         ("--purpose derive", "only a key that wraps or decrypts"),
-        ("--threshold 3", "lower the threshold with --threshold"),
-        ("--exportable", "cannot be exported"),
+        ("--purpose decrypt --threshold 3", "lower the threshold with --threshold"),
+        ("--purpose decrypt --exportable", "cannot be exported"),
     ] {
-        fails(&run(cluster, ALICE, &format!("key create k --hybrid {options}")), words);
+        fails(
+            &run(cluster, ALICE, &format!("key create k --client client --hybrid {options}")),
+            words,
+        );
     }
     let seed = cluster.home("seed");
     fs::write(&seed, "07".repeat(32)).unwrap();
-    let import = format!("key import k --from {} --scalar --yes", seed.display());
+    let import = format!(
+        "key import k --purpose decrypt --client client --from {} --scalar --yes",
+        seed.display()
+    );
     fails(&run(cluster, ALICE, &format!("{import} --hybrid")), "cannot be imported");
     assert_eq!(report(cluster, "order pending"), json!([]));
 
@@ -119,15 +125,21 @@ fn a_rule_and_a_mandate_make_keys_hybrid() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let give = "mandate give shop/ --client client --quota 9";
     order(&cluster, give);
-    fails(&run(&cluster, "client", "key create shop/a --hybrid"), "makes no hybrid keys");
-    let early = report(&cluster, "key create early --client client");
+    fails(
+        &run(&cluster, "client", "key create shop/a --purpose decrypt --hybrid"),
+        "makes no hybrid keys",
+    );
+    let early = report(&cluster, "key create early --purpose decrypt --client client");
 
     has(&order(&cluster, "cluster hybrid --require"), "require hybrid keys");
     assert_eq!(report(&cluster, "cluster hybrid")["enforced_by"], json!([1, 2, 3]));
     let approve = format!("order approve {} --yes", early["order"].as_str().unwrap());
     fails(&run(&cluster, BOB, &approve), "operators require hybrid keys");
-    fails(&run(&cluster, "client", "key create shop/b"), "operators require hybrid keys");
-    order(&cluster, "key create early --client client");
+    fails(
+        &run(&cluster, "client", "key create shop/b --purpose decrypt"),
+        "operators require hybrid keys",
+    );
+    order(&cluster, "key create early --purpose decrypt --client client");
     assert_eq!(suite(&cluster, "early"), "hybrid-tdh2-ristretto255");
     fails(&run(&cluster, ALICE, "key rotate early --no-hybrid"), "cluster hybrid --end");
 
@@ -137,7 +149,7 @@ fn a_rule_and_a_mandate_make_keys_hybrid() {
     ok(&run(&cluster, "client", "key create shop/s --purpose sign"));
 
     order(&cluster, "cluster hybrid --end");
-    order(&cluster, "key create plain --client client");
+    order(&cluster, "key create plain --purpose decrypt --client client");
     assert_eq!(suite(&cluster, "plain"), "tdh2-ristretto255");
     has(&order(&cluster, give), "hybrid, if a key wraps or decrypts");
     order(&cluster, &format!("{give} --no-hybrid"));
@@ -157,7 +169,10 @@ fn a_rule_and_a_mandate_make_keys_hybrid() {
 fn nodes_refuse_a_schedule_from_before_the_key_became_hybrid() {
     let cluster = &Cluster::of(5).threshold(2).operators(3).clocks().start();
     let risks = "--danger-concentrated --acknowledge-fragile";
-    order(cluster, &format!("key create k --client client --committee 1,2 {risks}"));
+    order(
+        cluster,
+        &format!("key create k --purpose decrypt --client client --committee 1,2 {risks}"),
+    );
     order(cluster, &format!("key schedule-rotation k --every 1h --times 3 {risks}"));
     // The schedule's nodes hold no hybrid version, and the chain's head creates none.
     order(cluster, &format!("key rotate k --hybrid --committee 3,4,5 {risks}"));
@@ -175,11 +190,11 @@ fn earlier_programs_are_shown_nothing_hybrid() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
     order(cluster, "mandate give old/ --client client --quota 9");
     order(cluster, "mandate give shop/ --client client --quota 9 --hybrid");
-    for key in ["old/a", "shop/a", "shop/s --purpose sign"] {
-        ok(&run(cluster, "client", &format!("key create {key}")));
+    for (key, purpose) in [("old/a", "decrypt"), ("shop/a", "decrypt"), ("shop/s", "sign")] {
+        ok(&run(cluster, "client", &format!("key create {key} --purpose {purpose}")));
     }
-    report(cluster, "key create plain");
-    report(cluster, "key create new --hybrid");
+    report(cluster, "key create plain --purpose decrypt --client client");
+    report(cluster, "key create new --purpose decrypt --client client --hybrid");
 
     let home = Home::open(cluster.home(ALICE)).unwrap();
     let coordinator = &home.cluster().roster().coordinators[0];
@@ -219,7 +234,7 @@ fn earlier_programs_are_shown_nothing_hybrid() {
 #[ignore = "long"]
 fn everybody_who_was_given_a_seat_counts() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
-    order(cluster, "key create k --committee 1,2,3 --client client");
+    order(cluster, "key create k --purpose decrypt --committee 1,2,3 --client client");
     order(cluster, "key rotate k --hybrid");
     let sealed = cluster.encrypt("k", b"payroll");
 

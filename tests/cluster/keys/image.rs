@@ -37,7 +37,15 @@ enum Kek {
 fn disk_image_after_refresh_reveals_no_old_share() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     add_a_node_with_a_passphrase(&mut cluster);
-    ok(&cluster.operator(&["key", "create", KEY, "--threshold", "2"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        KEY,
+        "--purpose=decrypt",
+        "--client=client",
+        "--threshold",
+        "2",
+    ]));
     let old = in_force(&cluster);
     let before = NODES.map(|(node, _)| image(&mut cluster, node));
     cluster.wait_until_serving();
@@ -81,7 +89,16 @@ fn disk_image_after_refresh_reveals_no_old_share() {
 #[ignore = "ci"]
 fn disk_image_after_deletion_reveals_no_share() {
     let mut cluster = Cluster::of(3).threshold(2).start();
-    ok(&cluster.operator(&["key", "create", KEY, "--threshold", "2", "--quick-deletion"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        KEY,
+        "--purpose=decrypt",
+        "--client=client",
+        "--threshold",
+        "2",
+        "--quick-deletion",
+    ]));
     let epoch = in_force(&cluster);
     let (node, kek) = NODES[0];
     let before = image(&mut cluster, node);

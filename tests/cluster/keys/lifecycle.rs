@@ -101,7 +101,14 @@ fn unfinished_version_is_not_the_newest() {
 fn disabled_key_is_refused_also_by_returning_nodes() {
     // All of them use a key: one that has not heard of the order would not do.
     let mut cluster = Cluster::of(3).threshold(3).start();
-    ok(&cluster.operator(&["key", "create", "demo", "--acknowledge-fragile"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--acknowledge-fragile",
+    ]));
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
     cluster.kill(3);
     let out = cluster.operator(&["key", "disable", "demo"]);
@@ -164,7 +171,10 @@ fn keys_are_found_by_alias_tag_and_prefix() {
     assert!(taken.contains("is an alias of key app/pay"), "{taken}");
     let name = refused(&describe("web", &["--alias", "apq"]), 1);
     assert!(name.contains("is the name of a key"), "{name}");
-    let create = refused(&cluster.operator(&["key", "create", "salaries"]), 1);
+    let create = refused(
+        &cluster.operator(&["key", "create", "salaries", "--purpose=decrypt", "--client=client"]),
+        1,
+    );
     assert!(create.contains("is an alias of key app/pay"), "{create}");
     ok(&describe("app/pay", &["--unalias", "salaries", "--untag", "env"]));
     ok(&describe("web", &["--alias", "salaries"]));
@@ -176,8 +186,15 @@ fn keys_are_found_by_alias_tag_and_prefix() {
 #[ignore = "ci"]
 fn deleted_key_is_destroyed_also_at_returning_nodes() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
-    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
-    ok(&cluster.operator(&["key", "create", "slow"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]));
+    ok(&cluster.operator(&["key", "create", "slow", "--purpose=decrypt", "--client=client"]));
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
     let delete = |key: &str, after: &str| {
         cluster.operator(&["key", "schedule-deletion", key, "--after", after, "--yes"])
@@ -220,7 +237,7 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
     assert!(tail.contains("DESTROYED key demo"), "{tail}");
     for (arguments, code) in [
         (&["key", "cancel-deletion", "demo"][..], 1),
-        (&["key", "create", "demo"][..], 1),
+        (&["key", "create", "demo", "--purpose=decrypt", "--client=client"][..], 1),
         (&["key", "rotate", "demo"][..], 1),
         (&["share", "refresh", "demo"][..], 1),
     ] {
@@ -238,8 +255,8 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
     let run =
         |cluster: &Cluster, line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
     for line in [
-        "key create whole --quick-deletion",
-        "key create demo --quick-deletion --hybrid",
+        "key create whole --purpose decrypt --client client --quick-deletion",
+        "key create demo --purpose decrypt --client client --quick-deletion --hybrid",
         "key rotate demo",
         "key rotate demo",
         "key schedule-deletion whole --after 1h --yes",
@@ -296,7 +313,14 @@ fn receipts_go_by_the_holders_and_not_by_their_places() {
 #[ignore = "ci"]
 fn one_version_is_destroyed_and_the_key_lives_on() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
-    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]));
     let delete = |version: &str| {
         let options = ["--version", version, "--after", "1h", "--yes"];
         cluster.operator(&[&["key", "schedule-deletion", "demo"][..], &options].concat())
@@ -365,7 +389,14 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
 #[ignore = "long"]
 fn version_is_not_destroyed_while_a_quorum_keeps_it() {
     let mut cluster = Cluster::of(5).threshold(2).clocks().start();
-    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]));
     ok(&cluster.operator(&["key", "rotate", "demo"]));
     let delete = ["key", "schedule-deletion", "demo", "--version", "1", "--after", "1h", "--yes"];
     ok(&cluster.operator(&delete));
@@ -392,7 +423,14 @@ fn version_is_not_destroyed_while_a_quorum_keeps_it() {
 #[ignore = "long"]
 fn destruction_at_a_majority_proves_no_deletion() {
     let mut cluster = Cluster::of(5).threshold(2).clocks().start();
-    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]));
     (4..=5).for_each(|node| cluster.kill(node));
     for _ in 0..2 {
         let delete = ["key", "schedule-deletion", "demo", "--after", "1h", "--yes"];
@@ -427,7 +465,14 @@ fn destruction_at_a_majority_proves_no_deletion() {
 #[ignore = "long"]
 fn destruction_is_unproven_if_its_holders_have_left() {
     let mut cluster = Cluster::of(5).threshold(2).clocks().start();
-    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]));
     ok(&cluster.operator(&["key", "rotate", "demo"]));
     (4..=5).for_each(|node| cluster.kill(node));
     for _ in 0..2 {

@@ -12,9 +12,9 @@ use std::{
 };
 use tokio::runtime::Runtime;
 
-const KEYS: &str = "operator key create k
+const KEYS: &str = "operator key create k --purpose decrypt --client client
     operator key describe k --alias alias
-    operator key create s --purpose sign";
+    operator key create s --purpose sign --client client";
 
 /// Returns the result of a look-up that waits for nothing, and so has asked nobody.
 fn immediately(look_up: impl Future<Output = Result<Key, Error>>) -> Option<Key> {
@@ -60,7 +60,11 @@ fn one_round_shows_a_rotation() {
 fn only_the_first_look_up_waits_in_an_outage() {
     let cluster = Cluster::of(3).threshold(2).start();
     run(&cluster, KEYS);
-    run(&cluster, "operator key create old && echo | client encrypt --key old --out old.qrt");
+    run(
+        &cluster,
+        "operator key create old --purpose decrypt \
+            --client client && echo | client encrypt --key old --out old.qrt",
+    );
     run(&cluster, "operator key schedule-deletion old --days 7 --yes");
     let runtime = Runtime::new().unwrap();
     let _inside = runtime.enter();

@@ -66,7 +66,15 @@ impl Load {
 #[ignore = "ci"]
 fn committee_and_threshold_change_while_clients_decrypt() {
     let cluster = Cluster::of(9).threshold(3).start();
-    ok(&cluster.operator(&["key", "create", "demo", "--committee", "1,2,3,4,5"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--committee",
+        "1,2,3,4,5",
+    ]));
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
     let show = || json(&cluster.operator(&["--output", "json", "key", "show", "demo"]));
     let public_key = show()["public_key"].clone();
@@ -145,7 +153,15 @@ fn a_node_is_drained_with_one_command() {
     let mut cluster = Cluster::of(6).threshold(3).start();
     for name in ["one", "two", "elsewhere"] {
         let nodes = if name == "elsewhere" { "1,2,4,5,6" } else { "1,2,3,4,5" };
-        ok(&cluster.operator(&["key", "create", name, "--committee", nodes]));
+        ok(&cluster.operator(&[
+            "key",
+            "create",
+            name,
+            "--purpose=decrypt",
+            "--client=client",
+            "--committee",
+            nodes,
+        ]));
     }
     let ciphertext = cluster.encrypt("two", PLAINTEXT);
     let text = ok(&cluster.operator(&["share", "drain", "3", "--to", "6"]));
@@ -212,7 +228,17 @@ fn order_shows_joining_and_leaving_nodes_before_signing() {
         }
         ok(&cluster.quorate(signers[0], &["order", "submit", order], b""))
     };
-    let create = ["key", "create", "demo", "--committee", "1,2,3,4,5", "--order-out", order];
+    let create = [
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--committee",
+        "1,2,3,4,5",
+        "--order-out",
+        order,
+    ];
     ok(&cluster.operator(&create));
     sign_and_submit(&["operator-2"]);
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
@@ -239,7 +265,13 @@ fn new_version_keeps_the_allowed_absences() {
         ok(&run(cluster, line));
         json(&run(cluster, "--output json key show demo"))["q"].as_u64()
     };
-    assert_eq!(receipts(&cluster, "key create demo --allow-absent 1 --yes"), Some(4));
+    assert_eq!(
+        receipts(
+            &cluster,
+            "key create demo --purpose decrypt --client client --allow-absent 1 --yes"
+        ),
+        Some(4)
+    );
     assert_eq!(receipts(&cluster, "key rotate demo"), Some(4));
     assert_eq!(receipts(&cluster, "key rotate demo --allow-absent 0"), Some(5));
     assert_eq!(receipts(&cluster, "key rotate demo"), Some(5));

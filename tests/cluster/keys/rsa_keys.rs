@@ -21,7 +21,8 @@ fn rsa_keys_survive_every_move() {
         "openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:2048 -out old.key
         echo release > message
         openssl dgst -sha256 -sign old.key -out expected message
-        operator key import old --from old.key --purpose sign --committee 1,2,3 --yes",
+        operator key import old --from old.key --purpose sign --client client \
+            --committee 1,2,3 --yes",
     );
     run(&cluster, SIGNS);
     bad_keys_and_options_are_refused(&cluster);
@@ -72,12 +73,24 @@ fn bad_keys_and_options_are_refused(cluster: &Cluster) {
         ("old.key --purpose sign --seed", "omit --seed"),
         ("old.key --purpose sign --exportable", "cannot be exported"),
     ] {
-        let line = format!("operator key import bad --committee 1,2,3 --yes --from {options}");
+        let line = format!(
+            "operator key import bad --client client --committee 1,2,3 --yes --from {options}"
+        );
         fails(cluster, &line, 2, reason);
     }
-    fails(cluster, "operator key create bad --suite rsa-2048 --yes", 2, "at most 7");
-    fails(cluster, "operator key create bad --suite rsa-1024", 2, "2048 to 4096");
-    fails(cluster, "operator key create bad --suite rsa-2048 --order-out f", 2, "key import");
+    fails(
+        cluster,
+        "operator key create bad --suite rsa-2048 --client client --yes",
+        2,
+        "at most 7",
+    );
+    fails(cluster, "operator key create bad --suite rsa-1024 --client client", 2, "2048 to 4096");
+    fails(
+        cluster,
+        "operator key create bad --suite rsa-2048 --client client --order-out f",
+        2,
+        "key import",
+    );
     fails(cluster, "operator key schedule-rotation old --every 90d --yes", 2, "key rotate old");
 }
 
@@ -93,7 +106,7 @@ fn other_files_are_read(cluster: &Cluster) {
         names.push("ssh");
     }
     for name in names {
-        let import = "operator key import --suite rsa-2048 --committee 1,7,8 --yes";
+        let import = "operator key import --suite rsa-2048 --client client --committee 1,7,8 --yes";
         run(cluster, &format!("{import} {name} --from {name}.key"));
         run(cluster, &format!("client sign --key {name} message | cmp - expected"));
     }
@@ -111,7 +124,7 @@ fn other_files_are_read(cluster: &Cluster) {
 #[ignore = "ci"]
 fn generated_key_waits_for_the_second_operator() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
-    let create = ["key", "create", "new", "--suite", "rsa-2048", "--yes"];
+    let create = ["key", "create", "new", "--suite", "rsa-2048", "--client=client", "--yes"];
     let mut dealer = cluster.start_quorate("operator-1", &create);
     let mut lines = BufReader::new(dealer.stderr.take().unwrap()).lines().map(Result::unwrap);
     let id = lines.find_map(|line| Some(line.rsplit_once("order approve ")?.1.to_owned())).unwrap();

@@ -124,7 +124,15 @@ fn schedule_covers_every_version_under_later_rosters() {
 fn schedules_wait_until_a_retired_member_is_replaced() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     for (key, committee) in [("all", "1,2,3,4,5"), ("some", "1,2,4,5")] {
-        ok(&cluster.operator(&["key", "create", key, "--committee", committee]));
+        ok(&cluster.operator(&[
+            "key",
+            "create",
+            key,
+            "--purpose=decrypt",
+            "--client=client",
+            "--committee",
+            committee,
+        ]));
     }
     ok(&cluster.operator(&["key", "rotate", "all"]));
     // Four members would do, so only the rule keeps these schedules from running.

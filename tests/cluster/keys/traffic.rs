@@ -206,7 +206,7 @@ fn operator(cluster: &Cluster, line: &str) -> String {
 }
 
 fn create(cluster: &Cluster, Subject { name, kind, create, require }: &Subject) {
-    operator(cluster, &format!("key create {name} {create} --committee 1,2,3,4,5"));
+    operator(cluster, &format!("key create {name} --client client {create} --committee 1,2,3,4,5"));
     if !require.is_empty() {
         operator(cluster, &format!("key require {name} {require}"));
     }
@@ -235,7 +235,10 @@ fn sign_canaries(cluster: &Cluster) {
 #[ignore = "ci"]
 fn following_an_epoch_counts_once_against_limits() {
     let cluster = Cluster::of(3).threshold(3).start();
-    operator(&cluster, "key create payroll --acknowledge-fragile");
+    operator(
+        &cluster,
+        "key create payroll --purpose decrypt --client client --acknowledge-fragile",
+    );
     operator(&cluster, "key grant payroll --client client --per-day 1");
     let sealed = cluster.encrypt("payroll", TEXT);
     operator(&cluster, "share refresh payroll --yes --acknowledge-fragile");
@@ -247,7 +250,7 @@ fn following_an_epoch_counts_once_against_limits() {
 #[ignore = "ci"]
 fn approved_signatures_outlast_changes_during_the_wait() {
     let cluster = Cluster::of(4).threshold(2).start();
-    operator(&cluster, "key create installer --suite rsa-2048 --committee 1,2,3");
+    operator(&cluster, "key create installer --suite rsa-2048 --client client --committee 1,2,3");
     operator(&cluster, "key require-approval installer --approver operator-1");
     let (asked, requests) = mpsc::channel();
     let ask = AskApproval::new("a release").on_asked(move |_| asked.send(()).unwrap());

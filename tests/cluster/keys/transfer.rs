@@ -78,7 +78,7 @@ fn imported_ed25519_key_keeps_its_public_key() {
     let cluster = Cluster::of(5).threshold(3).start();
     let public = *IdentityKey::from_seed(&SEED).public().as_bytes();
     let from = file(&cluster, "operator-1", "old.pem", &pkcs8(&SEED));
-    let import = ["key", "import", "legacy", "--from", &from];
+    let import = ["key", "import", "legacy", "--from", &from, "--client=client"];
     // It signs, and does nothing else.
     let out = cluster.operator(&import);
     assert_eq!(out.status.code(), Some(2));
@@ -104,7 +104,8 @@ fn imported_ed25519_key_keeps_its_public_key() {
     let mut scalar = [0x11; 32];
     scalar[31] = 1;
     let from = file(&cluster, "operator-1", "scalar", &scalar);
-    let import = ["key", "import", "old", "--purpose", "decrypt", "--from", &from];
+    let import =
+        ["key", "import", "old", "--purpose", "decrypt", "--client=client", "--from", &from];
     ok(&cluster.operator(&import));
     let sealed = cluster.encrypt("old", b"a secret");
     assert_eq!(ok(&cluster.decrypt(&sealed)), "a secret");
@@ -130,7 +131,9 @@ fn imported_wrap_key_survives_a_refresh() {
     let mut scalar = [0x23; 32];
     scalar[31] = 2;
     let from = file(&cluster, "operator-1", "scalar", &scalar);
-    let import = |name, purpose| ["key", "import", name, "--purpose", purpose, "--from", &from];
+    let import = |name, purpose| {
+        ["key", "import", name, "--purpose", purpose, "--client=client", "--from", &from]
+    };
     let text = ok(&cluster.operator(&import("vault", "wrap")));
     assert!(text.contains("vault version 1 is created"), "{text}");
     is_shown_as_imported(&cluster, "vault");
@@ -155,7 +158,16 @@ fn imported_wrap_key_survives_a_refresh() {
     is_shown_as_imported(&cluster, "vault");
     // An Ed25519 key signs, and does nothing else.
     let seed = file(&cluster, "operator-1", "seed.pem", &pkcs8(&SEED));
-    let out = cluster.operator(&["key", "import", "no", "--purpose", "wrap", "--from", &seed]);
+    let out = cluster.operator(&[
+        "key",
+        "import",
+        "no",
+        "--purpose",
+        "wrap",
+        "--client=client",
+        "--from",
+        &seed,
+    ]);
     assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
     // Any three of the new shares.
     cluster.kill(2);
@@ -174,8 +186,18 @@ fn same_command_finishes_a_killed_import() {
     let public = *IdentityKey::from_seed(&SEED).public().as_bytes();
     let from = file(&cluster, "client", "old.pem", &pkcs8(&SEED));
     let order = path(&cluster, "client", "import.order");
-    let draft =
-        ["key", "import", "legacy", "--purpose", "sign", "--threshold", "3", "--from", &from];
+    let draft = [
+        "key",
+        "import",
+        "legacy",
+        "--purpose",
+        "sign",
+        "--client=client",
+        "--threshold",
+        "3",
+        "--from",
+        &from,
+    ];
     let out = cluster.client(&draft, b"");
     assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
     let text = ok(&cluster.client(&[&draft[..], &["--order-out", &order]].concat(), b""));
@@ -230,7 +252,10 @@ fn key_shows_its_rights_and_their_order() {
     assert_eq!(shown["rights"], serde_json::json!({ "exportable": null, "quick_deletion": null }));
 
     let rights = ["--exportable", "--quick-deletion"];
-    ok(&cluster.operator(&[&["key", "create", "vault"], &rights[..]].concat()));
+    ok(&cluster.operator(
+        &[&["key", "create", "vault", "--purpose=decrypt", "--client=client"], &rights[..]]
+            .concat(),
+    ));
     let born = show(&["key", "show", "vault"]);
     for right in ["exportable", "quick_deletion"] {
         assert_eq!(born["rights"][right]["order"], born["order"]);
@@ -264,7 +289,15 @@ fn key_shows_its_rights_and_their_order() {
 fn recipient_combines_exported_key_and_export_is_shown() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("ours");
-    ok(&cluster.operator(&["key", "create", "vault", "--exportable", "--client", "client"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "vault",
+        "--purpose=decrypt",
+        "--exportable",
+        "--client",
+        "client",
+    ]));
     let sealed = cluster.encrypt("vault", b"a secret");
     let key_file = path(&cluster, "client", "recipient.key");
     let keygen = ["--output", "json", "key", "export-keygen", "--out", &key_file];
@@ -307,7 +340,16 @@ fn recipient_combines_exported_key_and_export_is_shown() {
     cluster.start_node(1);
     cluster.start_node(2);
     cluster.wait_until_serving();
-    ok(&cluster.operator(&["key", "import", "copy", "--purpose", "decrypt", "--from", &scalar]));
+    ok(&cluster.operator(&[
+        "key",
+        "import",
+        "copy",
+        "--purpose",
+        "decrypt",
+        "--client=client",
+        "--from",
+        &scalar,
+    ]));
     let show = |key| json(&cluster.client(&["--output", "json", "key", "show", key], b""));
     let (vault, copy) = (show("vault"), show("copy"));
     assert_eq!(vault["public_key"], copy["public_key"]);
@@ -353,7 +395,15 @@ fn take_over(cluster: &mut Cluster, nodes: &[u16]) {
 #[ignore = "long"]
 fn export_names_wrong_share_and_succeeds_without_it() {
     let mut cluster = Cluster::of(5).threshold(3).start();
-    ok(&cluster.operator(&["key", "create", "vault", "--exportable", "--client", "client"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "vault",
+        "--purpose=decrypt",
+        "--exportable",
+        "--client",
+        "client",
+    ]));
     take_over(&mut cluster, &[2]);
     let key_file = path(&cluster, "client", "recipient.key");
     let keygen = ["--output", "json", "key", "export-keygen", "--out", &key_file];
@@ -376,7 +426,16 @@ fn export_names_wrong_share_and_succeeds_without_it() {
     assert_eq!(text.matches("WRONG SHARE").count(), 1, "{text}");
     assert!(stderr(&out).contains("WRONG SHARE, signed by the node"), "{}", stderr(&out));
     // It is the key all the same.
-    ok(&cluster.operator(&["key", "import", "copy", "--purpose", "decrypt", "--from", &scalar]));
+    ok(&cluster.operator(&[
+        "key",
+        "import",
+        "copy",
+        "--purpose",
+        "decrypt",
+        "--client=client",
+        "--from",
+        &scalar,
+    ]));
     let vault = show(&cluster, "vault");
     assert_eq!(vault["public_key"], show(&cluster, "copy")["public_key"]);
 
@@ -408,8 +467,17 @@ fn ecdsa_keys_leave_as_they_were_imported() {
     for (name, curve) in [("ecdsa-p256", Curve::P256), ("ecdsa-secp256k1", Curve::Secp256k1)] {
         let der = CurveSecret::from_bytes(curve, &SEED).unwrap().to_pkcs8_der();
         let from = file(&cluster, "operator-1", "old.der", &der);
-        let import = ["key", "import", name, "--from", &from, "--exportable", "--purpose", "sign"];
-        let refusal = stderr(&cluster.operator(&import[..6]));
+        let import = [
+            "key",
+            "import",
+            name,
+            "--from",
+            &from,
+            "--exportable",
+            "--client=client",
+            "--purpose=sign",
+        ];
+        let refusal = stderr(&cluster.operator(&import[..7]));
         assert!(refusal.contains(&format!("say --suite {name}")), "{refusal}");
         ok(&cluster.operator(&import));
         ok(&cluster.operator(&["share", "refresh", name]));
@@ -437,7 +505,16 @@ fn ecdsa_keys_leave_as_they_were_imported() {
             base64(&der)
         );
     }
-    ok(&cluster.operator(&["key", "create", "own", "--purpose", "sign", "--suite", "ecdsa-p256"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "own",
+        "--purpose",
+        "sign",
+        "--client=client",
+        "--suite",
+        "ecdsa-p256",
+    ]));
     ok(&cluster.operator(&["key", "rotate", "own"]));
     let shown = json(&cluster.operator(&["--output", "json", "key", "show", "own"]));
     assert_eq!(shown["suite"], "ecdsa-p256");

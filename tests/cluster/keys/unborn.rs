@@ -13,9 +13,10 @@ fn text(out: &Output) -> (String, String) {
 #[ignore = "ci"]
 fn failed_creation_blocks_no_command_about_all_keys() {
     let mut cluster = Cluster::of(3).threshold(2).start();
-    text(&cluster.operator(&["key", "create", "good"]));
+    text(&cluster.operator(&["key", "create", "good", "--purpose=decrypt", "--client=client"]));
     assert!(cluster.stop(3).success());
-    let birth = cluster.operator(&["key", "create", "typo"]);
+    let birth =
+        cluster.operator(&["key", "create", "typo", "--purpose=decrypt", "--client=client"]);
     let told = String::from_utf8_lossy(&birth.stderr);
     assert_eq!(birth.status.code(), Some(1), "{told}");
     let cause = "node-3 does not answer, and a key is made by all of its 3 nodes";
@@ -48,7 +49,10 @@ fn creation_that_lacks_a_node_is_replaced_by_one_that_can_spare_it() {
     assert!(cluster.stop(4).success());
     let run = |home, line: &str| cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"");
     let create = |more: &str| {
-        let line = format!("--output json key create late --acknowledge-fragile {more}");
+        let line = format!(
+            "--output json key create late --purpose decrypt --client client \
+                --acknowledge-fragile {more}"
+        );
         let id = json(&run("operator-1", &line))["order"].as_str().unwrap().to_owned();
         run("operator-2", &format!("order approve {id} --yes"))
     };
@@ -67,8 +71,8 @@ fn creation_that_lacks_a_node_is_replaced_by_one_that_can_spare_it() {
 #[ignore = "ci"]
 fn existing_key_is_not_created_again() {
     let cluster = Cluster::of(3).threshold(2).start();
-    text(&cluster.operator(&["key", "create", "one", "--purpose", "sign"]));
-    let again = cluster.operator(&["key", "create", "one"]);
+    text(&cluster.operator(&["key", "create", "one", "--purpose", "sign", "--client=client"]));
+    let again = cluster.operator(&["key", "create", "one", "--purpose=decrypt", "--client=client"]);
     let told = String::from_utf8_lossy(&again.stderr);
     assert_eq!(again.status.code(), Some(1), "{told}");
     assert!(told.contains("one exists; quorate key rotate one makes its next version"), "{told}");

@@ -78,7 +78,7 @@ fn pages_found_renew_and_recover_a_cluster() {
     replace_seeds(&reader);
     apply_until_empty(&reader);
     reader.repeat("alice", "quorate doctor --check", |code, _| code == 0);
-    reader.must("shop", "quorate key create shop/a");
+    reader.must("shop", "quorate key create shop/a --purpose decrypt");
 }
 
 #[test]

@@ -13,7 +13,7 @@ const ATTENTION: i32 = 6;
 fn copies_count_until_their_renewal_is_closed() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     cluster.key("demo");
-    ok(&operator(&cluster, "key create vault --hybrid"));
+    ok(&operator(&cluster, "key create vault --purpose decrypt --client client --hybrid"));
     cluster.pass(Duration::from_secs(50 * DAY));
     age_fails_only_beyond_a_chosen_limit(&cluster);
     identities_add_up_across_epochs(&mut cluster);

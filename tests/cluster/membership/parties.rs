@@ -154,7 +154,8 @@ fn what_a_cluster_lacks_is_told() {
     let config = cluster.home("operator-1").join("quorate.toml");
     let toml = fs::read_to_string(&config).expect("a configuration");
     fs::write(&config, toml.replace("threshold = 2\n", "")).expect("it can be written");
-    let made = cluster.operator(&["key", "create", "second"]);
+    let made =
+        cluster.operator(&["key", "create", "second", "--purpose=decrypt", "--client=client"]);
     assert!(
         ok(&made).contains("2 of 3 nodes") && stderr(&made).contains("threshold 2"),
         "{made:?}"

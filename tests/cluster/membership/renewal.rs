@@ -121,11 +121,11 @@ fn under_traffic(
 fn renewal_keeps_keys_serving_and_survives_interruptions() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).clocks().start();
     ok(&order(&cluster, &appoint_custodians(&cluster)));
-    ok(&order(&cluster, "key create k --client client"));
+    ok(&order(&cluster, "key create k --purpose decrypt --client client"));
     ok(&order(&cluster, "key schedule-rotation k --every 30d"));
     ok(&order(&cluster, "share schedule k --every 1h --times 9"));
     ok(&order(&cluster, "mandate give shop/ --client client --quota 9"));
-    ok(&run(&cluster, "client", "key create shop/a"));
+    ok(&run(&cluster, "client", "key create shop/a --purpose decrypt"));
     ok(&order(&cluster, "cooling-off set 3s"));
     let sealed = cluster.encrypt("k", b"payroll");
     let (card, code) = prepare(&cluster, 3);
@@ -239,7 +239,7 @@ fn interrupted_moves(cluster: &mut Cluster) {
 }
 
 fn carries_on(cluster: &mut Cluster, sealed: &[u8]) {
-    ok(&run(cluster, "client", "key create shop/b"));
+    ok(&run(cluster, "client", "key create shop/b --purpose decrypt"));
     let status = report(cluster, ALICE, "cluster status");
     assert_eq!(status["backups"]["state"], "on", "{status}");
     let findings = status["findings"].as_array().unwrap();
@@ -297,7 +297,7 @@ fn reader_sees_what_a_renewal_leaves() {
     let findings = report(cluster, "ci", "doctor")["findings"].to_string();
     has(&findings, "home_not_erased");
     assert!(!findings.contains("order_waiting"), "{findings}");
-    ok(&run(cluster, "client", "key create shop/a"));
+    ok(&run(cluster, "client", "key create shop/a --purpose decrypt"));
 }
 
 #[test]
@@ -390,8 +390,8 @@ fn renewal_neither_hides_nor_exhausts_canaries() {
 fn round_renews_every_node_in_turn() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
     ok(&order(&cluster, &appoint_custodians(&cluster)));
-    ok(&order(&cluster, "key create k --client client"));
-    ok(&order(&cluster, "key create post --hybrid --client client"));
+    ok(&order(&cluster, "key create k --purpose decrypt --client client"));
+    ok(&order(&cluster, "key create post --purpose decrypt --hybrid --client client"));
     ok(&order(&cluster, "key create release --purpose sign --client client"));
     ok(&order(&cluster, "key create token --suite ecdsa-p256 --client client"));
     ok(&order(&cluster, "mandate give shop/ --client client --quota 9"));
@@ -409,7 +409,7 @@ fn round_renews_every_node_in_turn() {
         }
     });
     assert_eq!(ok(&cluster.decrypt(&hybrid)), "payroll");
-    ok(&run(&cluster, "client", "key create shop/a"));
+    ok(&run(&cluster, "client", "key create shop/a --purpose decrypt"));
     assert_eq!(report(&cluster, ALICE, "cluster status")["backups"]["state"], "on");
     assert_eq!(report(&cluster, ALICE, "audit query --key k")["flagged"], 0);
 }

@@ -100,7 +100,15 @@ fn replaced_node_identity_is_refused() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     for name in ["one", "two", "elsewhere"] {
         let nodes = if name == "elsewhere" { "1,2,4,5" } else { "1,2,3,4,5" };
-        ok(&cluster.operator(&["key", "create", name, "--committee", nodes]));
+        ok(&cluster.operator(&[
+            "key",
+            "create",
+            name,
+            "--purpose=decrypt",
+            "--client=client",
+            "--committee",
+            nodes,
+        ]));
     }
     let ciphertext = cluster.encrypt("two", PLAINTEXT);
     cluster.kill(3);
@@ -218,7 +226,17 @@ fn several_operators_sign_a_roster_as_a_file() {
     cluster.wait_until_serving();
     let order = cluster.home("order");
     let order = order.to_str().expect("a path");
-    let create = ["key", "create", "demo", "--committee", "2,3,4", "--order-out", order];
+    let create = [
+        "key",
+        "create",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--committee",
+        "2,3,4",
+        "--order-out",
+        order,
+    ];
     ok(&cluster.operator(&create));
     ok(&cluster.quorate("operator-2", &["order", "sign", order, "--yes"], b""));
     ok(&cluster.quorate("operator-2", &["order", "submit", order], b""));
@@ -271,6 +289,8 @@ fn absent_members_are_not_taken_for_lost() {
         "key",
         "create",
         "small",
+        "--purpose=decrypt",
+        "--client=client",
         "--committee",
         "1,2",
         "--danger-concentrated",

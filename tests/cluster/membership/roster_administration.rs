@@ -86,7 +86,15 @@ fn program_seals_and_changes_the_roster() {
 #[ignore = "ci"]
 fn program_cannot_lose_a_key_unawares() {
     let mut cluster = Cluster::of(5).threshold(3).start();
-    ok(&cluster.operator(&["key", "create", "payroll", "--committee", "1,2,4,5"]));
+    ok(&cluster.operator(&[
+        "key",
+        "create",
+        "payroll",
+        "--purpose=decrypt",
+        "--client=client",
+        "--committee",
+        "1,2,4,5",
+    ]));
     let sealed = ok(&cluster.operator(&["cluster", "seal", "--yes"]));
     assert_eq!(sealed.trim_end(), "roster version 2 holds");
     tokio::runtime::Runtime::new().unwrap().block_on(async {

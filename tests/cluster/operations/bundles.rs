@@ -154,7 +154,7 @@ fn with_keys(cluster: Cluster) -> Cluster {
         "operator key create ids --purpose derive --client client
          operator key create north --purpose wrap --client client
          operator key create south --purpose wrap --client client
-         operator key create inbox --client client",
+         operator key create inbox --purpose decrypt --client client",
     );
     cluster
 }

@@ -65,10 +65,10 @@ async fn other_programs_verify_both_curves() {
     fs::write(cluster.home("large"), vec![7; 65_537]).unwrap();
     run(
         &cluster,
-        "operator key create p256 --suite ecdsa-p256 --exportable
-        operator key create ed25519 --purpose sign
+        "operator key create p256 --suite ecdsa-p256 --client client --exportable
+        operator key create ed25519 --purpose sign --client client
         openssl ecparam -name secp256k1 -genkey -out k256.key
-        operator key import k256 --from k256.key --purpose sign
+        operator key import k256 --client client --from k256.key --purpose sign
         openssl pkey -in k256.key -pubout -out k256.pem
         client key show k256 --pem | cmp - k256.pem
         client key show p256 --pem > p256.pem",

@@ -114,7 +114,8 @@ fn file(cluster: &Cluster, name: &str, bytes: impl AsRef<[u8]>) -> String {
 
 fn import(cluster: &Cluster, name: &str, key: &str) -> String {
     let from = file(cluster, &format!("{name}.key"), key);
-    let arguments = ["key", "import", name, "--purpose", "sign", "--yes", "--from", &from];
+    let arguments =
+        ["key", "import", name, "--purpose", "sign", "--client=client", "--yes", "--from", &from];
     ok(&cluster.operator(&arguments))
 }
 
@@ -152,7 +153,17 @@ fn signatures_and_keys_of_other_tools_work() {
 
     // 32 bytes that can be a seed or a scalar.
     let from = file(&cluster, "bytes", [9; 32]);
-    let bytes = ["key", "import", "bytes", "--purpose", "sign", "--yes", "--from", &from];
+    let bytes = [
+        "key",
+        "import",
+        "bytes",
+        "--purpose",
+        "sign",
+        "--client=client",
+        "--yes",
+        "--from",
+        &from,
+    ];
     let text = refused(&cluster.operator(&bytes));
     assert!(text.contains("--seed") && text.contains("--scalar"), "{text}");
     ok(&cluster.operator(&[&bytes[..], &["--seed"]].concat()));

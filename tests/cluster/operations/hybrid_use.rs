@@ -81,7 +81,7 @@ fn with_keys(cluster: Cluster) -> Cluster {
     run(
         &cluster,
         "operator key create vault --purpose wrap --hybrid --client client
-         operator key create inbox --hybrid --client client",
+         operator key create inbox --purpose decrypt --hybrid --client client",
     );
     cluster
 }

@@ -27,7 +27,7 @@ fn lines_have_their_own_keys_contexts_and_errors() {
     run(
         &cluster,
         "operator key create north --purpose wrap --client client
-         operator key create inbox --client client
+         operator key create inbox --purpose decrypt --client client
          operator key create ids --purpose derive --client client",
     );
     cluster.kill(1);

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 
 const KEYS: &str = "operator key create records --purpose wrap --client client
     operator key describe records --alias tenant
-    operator key create inbox --client client";
+    operator key create inbox --purpose decrypt --client client";
 
 #[test]
 #[ignore = "ci"]

@@ -40,7 +40,7 @@ fn imported_key_opens_what_openssl_encrypts() {
 
 fn import_warns_owner_and_signers(cluster: &Cluster) {
     let import = "operator key import inbox --from old.key --client client";
-    // The default purpose is no request for the raw operation.
+    // Only a stated purpose asks for the raw operation.
     fails(cluster, import, 2, "for RSA-OAEP, say --purpose decrypt");
     fails(cluster, &format!("{import} --purpose decrypt --hybrid"), 2, "cannot be hybrid");
     fails(cluster, &format!("{import} --suite rsa-oaep-3072"), 2, "not rsa-oaep-3072");
@@ -52,7 +52,12 @@ fn import_warns_owner_and_signers(cluster: &Cluster) {
     ok(&approval);
     assert!(stderr(&approval).contains(CAN_SIGN), "{}", stderr(&approval));
     run(cluster, &format!("operator key import inbox --from old.key --order {id} --yes"));
-    fails(cluster, "operator key import twin --from old.key --purpose sign", 2, "inbox");
+    fails(
+        cluster,
+        "operator key import twin --client client --from old.key --purpose sign",
+        2,
+        "inbox",
+    );
 }
 
 fn conditions_are_warned_of(cluster: &Cluster) {

@@ -27,7 +27,7 @@ use std::{collections::BTreeSet, process::Command};
 #[ignore = "ci"]
 async fn nodes_raise_only_ciphertexts_and_liars_are_named() {
     let mut cluster = Cluster::of(3).threshold(2).start();
-    run(&cluster, "operator key create inbox --suite rsa-oaep-2048 --yes");
+    run(&cluster, "operator key create inbox --suite rsa-oaep-2048 --client client --yes");
     let client = patient_client(&cluster);
     let (key, oaep) = (client.key("inbox").await.unwrap(), Oaep::default());
     let (public, context) = (key.oaep_public_key().unwrap(), EncryptionContext::default());
@@ -114,7 +114,7 @@ fn one_modulus_never_has_both_purposes() {
         return;
     }
     let cluster = Cluster::of(3).threshold(2).start();
-    let import = "operator key import --from both.key --yes";
+    let import = "operator key import --from both.key --client client --yes";
     run(
         &cluster,
         &format!(
@@ -151,7 +151,7 @@ fn twin_is_refused_without_a_listed_import_order() {
     }
     let mut cluster = Cluster::of(4).threshold(2).start();
     let on = "--threshold 2 --acknowledge-fragile --committee";
-    let import = "operator key import --from both.key --yes";
+    let import = "operator key import --from both.key --client client --yes";
     run(
         &cluster,
         &format!(

@@ -26,7 +26,7 @@ async fn other_programs_accept_rsa_tokens_certificates_and_ssh() {
         &cluster,
         "umask 077; openssl genrsa -out rsa.key 2048
         openssl pkey -in rsa.key -pubout -out rsa.pem
-        operator key import rsa --from rsa.key --purpose sign
+        operator key import rsa --client client --from rsa.key --purpose sign
         operator key grant rsa --client client --operations sign
         echo release > file",
     );

@@ -21,7 +21,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-const CREATE: &str = "operator key create rsa --suite rsa-2048 --yes";
+const CREATE: &str = "operator key create rsa --suite rsa-2048 --client client --yes";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "ci"]
@@ -46,7 +46,7 @@ async fn openssl_verifies_both_paddings() {
                 -verify rsa.pem -signature sig large
             client verify --key rsa --hash $hash --padding pss --signature sig large
         done
-        operator key create plain --purpose sign"#,
+        operator key create plain --purpose sign --client client"#,
     );
     fails(&cluster, "client verify --key rsa --signature sig large", 5, "--padding");
     fails(&cluster, "client sign --key rsa --format der large", 2, "no format der");

@@ -25,11 +25,11 @@ async fn each_kind_of_key_signs_through_the_trait() {
     let cluster = Cluster::of(3).threshold(2).start();
     run(
         &cluster,
-        "operator key create ed --purpose sign
-        operator key create p256 --suite ecdsa-p256
-        operator key create k256 --suite ecdsa-secp256k1
-        operator key create rsa --suite rsa-2048 --yes
-        operator key create inbox",
+        "operator key create ed --purpose sign --client client
+        operator key create p256 --suite ecdsa-p256 --client client
+        operator key create k256 --suite ecdsa-secp256k1 --client client
+        operator key create rsa --suite rsa-2048 --client client --yes
+        operator key create inbox --purpose decrypt --client client",
     );
     let client = patient_client(&cluster);
     let ed = client.signer::<Ed25519Signature>("ed").await.unwrap();

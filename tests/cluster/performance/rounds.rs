@@ -19,10 +19,10 @@ use std::{
 fn common_operations_keep_their_rounds() {
     let cluster = Cluster::of(3).threshold(2).start();
     for words in [
-        "key create public --purpose decrypt",
-        "key create wraps --purpose wrap",
-        "key create signs --purpose sign",
-        "key create derives --purpose derive",
+        "key create public --purpose decrypt --client client",
+        "key create wraps --purpose wrap --client client",
+        "key create signs --purpose sign --client client",
+        "key create derives --purpose derive --client client",
         "key grant wraps --client client --days 5",
         "mandate give app/ --client client --quota 10",
     ] {
@@ -44,7 +44,7 @@ fn before_and_after_costs_no_round() {
     };
     let mut grant = String::new();
     for (line, code) in [
-        ("key create k", 0),
+        ("key create k --purpose decrypt --client client", 0),
         ("key grant k --client client --days 5", 0),
         ("cooling-off set 2d", 0),
         ("key grant k --client client --days 9", 8),

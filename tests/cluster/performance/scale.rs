@@ -46,7 +46,15 @@ fn committee(cluster: &Cluster, key: &str) -> Vec<u16> {
 fn placed_key_lives_on_five_of_eight() {
     let mut cluster = Cluster::of(8).start();
     cluster.kill(8);
-    let created = cluster.operator(&["key", "create", "--place", "demo", "--quick-deletion"]);
+    let created = cluster.operator(&[
+        "key",
+        "create",
+        "--place",
+        "demo",
+        "--purpose=decrypt",
+        "--client=client",
+        "--quick-deletion",
+    ]);
     assert!(ok(&created).contains("3 of 5") && stderr(&created).contains("left out"));
     let members = committee(&cluster, "demo");
     assert!(members.len() == 5 && !members.contains(&8), "{members:?}");
@@ -59,7 +67,14 @@ fn placed_key_lives_on_five_of_eight() {
     cluster.start_node(members[0]);
     cluster.wait_until_serving();
     assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
-    let refused = stderr(&cluster.operator(&["key", "create", "other", "--place=3"]));
+    let refused = stderr(&cluster.operator(&[
+        "key",
+        "create",
+        "other",
+        "--purpose=decrypt",
+        "--client=client",
+        "--place=3",
+    ]));
     assert!(refused.contains("needs two thirds"), "{refused}");
 
     outsiders.iter().chain(&members[1..3]).for_each(|node| cluster.start_node(*node));
@@ -123,7 +138,16 @@ fn many_keys_start_list_and_refresh() {
     let listed = timed("key list", || ask(&cluster, &["key", "list"]));
     let active = listed.as_array().unwrap().iter().filter(|key| key["state"] == "active");
     assert_eq!(active.count() as u64, keys);
-    timed("key create", || ok(&cluster.operator(&["key", "create", "new", "--place"])));
+    timed("key create", || {
+        ok(&cluster.operator(&[
+            "key",
+            "create",
+            "new",
+            "--purpose=decrypt",
+            "--client=client",
+            "--place",
+        ]))
+    });
     let ciphertext = cluster.encrypt("k0000000", b"secret");
     let refreshed =
         timed("refresh", || ask(&cluster, &["share", "refresh", "--all", "--pace", "100"]));

@@ -37,10 +37,11 @@ fn refused(out: &Output) -> String {
 fn what_ended_grants_closed_opens_again() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     for (name, purpose) in [("files", "decrypt"), ("release", "sign"), ("ids", "derive")] {
-        let create = ["key", "create", name, "--purpose", purpose, "--grant-days", "90"];
+        let create =
+            ["key", "create", name, "--purpose", purpose, "--client=client", "--grant-days", "90"];
         assert!(ok(&cluster.operator(&create)).contains("granted to client until 20"));
     }
-    ok(&cluster.operator(&["key", "create", "forever"]));
+    ok(&cluster.operator(&["key", "create", "forever", "--purpose=decrypt", "--client=client"]));
     let (sealed, kept) =
         (cluster.encrypt("files", PLAINTEXT), cluster.encrypt("forever", PLAINTEXT));
     let secret = ok(&cluster.client(&["derive", "--key", "ids", "--encoding", "hex"], b"a"));

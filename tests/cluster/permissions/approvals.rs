@@ -51,7 +51,7 @@ async fn approvers_allow_each_use_once() {
         "disks --purpose wrap",
         "ca --suite ecdsa-p256",
     ] {
-        operator(&cluster, &format!("key create {key}"));
+        operator(&cluster, &format!("key create {key} --client client"));
     }
     let bob = ok(&cluster.quorate("bob", &["client", "id"], b""));
     operator(&cluster, &format!("client add bob {}", bob.trim()));

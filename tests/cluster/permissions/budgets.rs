@@ -17,7 +17,7 @@ use std::{
 #[ignore = "long"]
 async fn refusals_beyond_a_budget_are_counted() {
     let mut cluster = Cluster::of(3).threshold(2).start();
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
     ok(&run(&cluster, "operator-1", &format!("client add {}", keygen(&cluster, "pest"))));
     ok(&run(&cluster, "operator-1", &format!("group issuer web {}", keygen(&cluster, "issuer"))));
     fs::create_dir(cluster.home("client").join("journal")).unwrap();
@@ -85,8 +85,8 @@ fn a_groups_limit_counts_for_all_members(cluster: &mut Cluster, machines: &[Stri
 #[ignore = "long"]
 async fn queries_find_archived_uses() {
     let mut cluster = Cluster::of(3).threshold(2).start();
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
-    ok(&run(&cluster, "operator-1", "key create rare --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
+    ok(&run(&cluster, "operator-1", "key create rare --purpose derive --client client"));
     let archive = cluster.home("archive");
     fs::create_dir(&archive).unwrap();
     let upload = format!("command = ['cp', '-R', '.', {archive:?}]\nlocation = 'a bucket'");
@@ -146,7 +146,7 @@ async fn queries_find_archived_uses() {
 #[ignore = "long"]
 async fn former_logs_leave_the_home_within_the_budget() {
     let mut cluster = Cluster::of(4).threshold(2).start();
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
     let archive = cluster.home("archive");
     fs::create_dir(&archive).unwrap();
     // With nodes 3 and 4 away, the other two log every use: more than 1 MiB.
@@ -205,7 +205,7 @@ async fn former_logs_leave_the_home_within_the_budget() {
     assert_eq!(partial.status.code(), Some(6), "{warning}");
     let until = warning.split_once("--until ").unwrap().1.split(' ').next().unwrap();
     // Only a new entry makes a node write to its archive.
-    ok(&run(&cluster, "operator-1", "key create later --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create later --purpose derive --client client"));
     eventually("the status names the failing archive", || {
         let status = run(&cluster, "operator-1", "cluster status").stdout;
         String::from_utf8_lossy(&status).contains("cannot be archived")

@@ -450,8 +450,11 @@ fn cluster() -> Cluster {
     let cluster = Cluster::of(3).threshold(2).start();
     add_client(&cluster, "secretary");
     add_client(&cluster, "revoked");
-    order(&cluster, &["key", "create", OWN, "--client", "client", "--client", "revoked"]);
-    order(&cluster, &["key", "create", OTHER, "--client", "secretary"]);
+    order(
+        &cluster,
+        &["key", "create", OWN, "--purpose=decrypt", "--client", "client", "--client", "revoked"],
+    );
+    order(&cluster, &["key", "create", OTHER, "--purpose=decrypt", "--client", "secretary"]);
     order(&cluster, &["client", "revoke", "revoked"]);
     cluster
 }
@@ -692,8 +695,8 @@ async fn refused_strangers_are_told_what_to_do() {
 #[ignore = "ci"]
 fn an_issuers_word_shows_its_keys() {
     let cluster = Cluster::of(3).threshold(2).start();
-    order(&cluster, &["key", "create", OWN]);
-    order(&cluster, &["key", "create", OTHER]);
+    order(&cluster, &["key", "create", OWN, "--purpose=decrypt", "--client=client"]);
+    order(&cluster, &["key", "create", OTHER, "--purpose=decrypt", "--client=client"]);
     let issuer = keygen(&cluster, "issuer");
     order(&cluster, &["group", "issuer", "web", &issuer]);
     order(&cluster, &["key", "grant", OWN, "--group", "web"]);
@@ -727,7 +730,11 @@ fn an_issuers_word_shows_its_keys() {
 fn a_refreshed_key_of_few_nodes_stays_listed() {
     let mut cluster = Cluster::of(7).threshold(3).start();
     let placement = ["--committee", "3,4,5", "--threshold", "2", "--yes"];
-    order(&cluster, &[&["key", "create", OWN, "--client", "client"][..], &placement].concat());
+    order(
+        &cluster,
+        &[&["key", "create", OWN, "--purpose=decrypt", "--client", "client"][..], &placement]
+            .concat(),
+    );
     order(&cluster, &["share", "refresh", OWN, "--yes"]);
     // Only its members still know its grant, and now they are at most half of any four answers.
     cluster.kill(5);

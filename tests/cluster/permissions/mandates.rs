@@ -33,10 +33,13 @@ fn holder_makes_and_manages_keys_alone() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     let flags = "--quick-deletion --acknowledge-fragile";
     operator(&cluster, &format!("mandate give shop/ --client client --quota 5 {flags}"));
-    ok(&holder(&cluster, "key create shop/a"));
+    ok(&holder(&cluster, "key create shop/a --purpose decrypt"));
     let sealed = cluster.encrypt("shop/a", b"secret");
-    assert_refused(&holder(&cluster, "key create other/a"), "no mandate");
-    assert_eq!(holder(&cluster, "key create shop/b --exportable").status.code(), Some(2));
+    assert_refused(&holder(&cluster, "key create other/a --purpose decrypt"), "no mandate");
+    assert_eq!(
+        holder(&cluster, "key create shop/b --purpose decrypt --exportable").status.code(),
+        Some(2)
+    );
 
     // A node that was away gets the holder's orders like any others.
     operator(
@@ -44,7 +47,7 @@ fn holder_makes_and_manages_keys_alone() {
         &format!("mandate give away/ --client client --quota 1 --allow-absent 1 {flags}"),
     );
     cluster.kill(4);
-    ok(&holder(&cluster, "key create away/a"));
+    ok(&holder(&cluster, "key create away/a --purpose decrypt"));
     let early = cluster.encrypt("away/a", b"early");
     ok(&holder(&cluster, "key rotate away/a"));
     let gaps = |cluster: &Cluster| {
@@ -70,7 +73,7 @@ fn holder_makes_and_manages_keys_alone() {
     eventually("node 4 has its shares", || gaps(&cluster) == 0);
     assert_eq!(ok(&cluster.decrypt(&early)), "early");
     ok(&holder(&cluster, "key enable shop/a"));
-    ok(&holder(&cluster, "key create shop/late"));
+    ok(&holder(&cluster, "key create shop/late --purpose decrypt"));
     ok(&holder(&cluster, "key rotate shop/a"));
     assert!(ok(&holder(&cluster, "key show shop/a")).contains("bucket"));
 
@@ -94,7 +97,7 @@ fn holder_makes_and_manages_keys_alone() {
     eventually("the quota has room again", || {
         // Members destroy at different moments. A call that finishes the attempt just before it
         // takes that for a rival's, and reports that the key exists.
-        holder(&cluster, "key create shop/z");
+        holder(&cluster, "key create shop/z --purpose decrypt");
         holder(&cluster, "key show shop/z").status.success()
     });
     assert_eq!(ok(&cluster.decrypt(&cluster.encrypt("shop/z", b"room"))), "room");
@@ -145,7 +148,7 @@ fn keys_outlast_their_signers_and_a_restore() {
     operator(&cluster, "group add pods client");
     operator(&cluster, give);
     operator(&cluster, &appoint_custodians(&cluster));
-    ok(&holder(&cluster, "key create pods/a"));
+    ok(&holder(&cluster, "key create pods/a --purpose decrypt"));
     let sealed = cluster.encrypt("pods/a", b"secret");
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(Box::pin(liar::fools_nobody(&cluster, "pods/a", "pods/free")));
@@ -167,7 +170,10 @@ fn keys_outlast_their_signers_and_a_restore() {
     std::fs::rename(&old, cluster.home("former")).unwrap();
     std::fs::rename(&new, &old).unwrap();
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
-    assert_refused(&holder(&cluster, "key create pods/b"), "quorate mandate renew pods/");
+    assert_refused(
+        &holder(&cluster, "key create pods/b --purpose decrypt"),
+        "quorate mandate renew pods/",
+    );
     assert!(operator(&cluster, "cluster status").contains("quorate mandate renew pods/"));
     operator(&cluster, "mandate renew pods/");
     operator(&cluster, "backup cover");

@@ -50,8 +50,9 @@ fn fails(output: &Output, words: &str) {
 #[ignore = "ci"]
 fn keys_need_their_owner() {
     let mut cluster = Cluster::of(6).threshold(4).operators(3).start();
-    ok(&order(&cluster, "key create old --threshold 3 --client client"));
-    let early = report(&cluster, "key create early --threshold 3 --client client");
+    ok(&order(&cluster, "key create old --purpose decrypt --threshold 3 --client client"));
+    let early =
+        report(&cluster, "key create early --purpose decrypt --threshold 3 --client client");
     let too_low = run(&cluster, ALICE, "cluster owner --own 1,2,3 --threshold 3");
     fails(&too_low, "the least threshold that keeps it is 4");
     let approved = order(&cluster, "cluster owner --own node-1,node-2,3");
@@ -59,7 +60,7 @@ fn keys_need_their_owner() {
     has(&stderr(&approved), "keys need one of the owner's nodes");
 
     refuses_other_shapes(&cluster, early["order"].as_str().unwrap());
-    ok(&order(&cluster, "key create k --client client"));
+    ok(&order(&cluster, "key create k --purpose decrypt --client client"));
     let drill = report(&cluster, "drill seize --outside --key k --tries 0 --check");
     assert_eq!((&drill["seized"], &drill["exposed"]), (&json!([4, 5, 6]), &json!(0)), "{drill}");
     misses_no_outside_node(&cluster);
@@ -121,8 +122,8 @@ fn refuses_other_shapes(cluster: &Cluster, early: &str) {
         "the nearest shape that keeps it is 4 of 6: --threshold 4 --committee 1,2,3,4,5,6";
     fails(&run(cluster, BOB, &format!("order approve {early} --yes")), nearest);
     for line in [
-        "key create low --threshold 3 --danger-concentrated",
-        "key create low --threshold 3 --place=6",
+        "key create low --purpose decrypt --client client --threshold 3 --danger-concentrated",
+        "key create low --purpose decrypt --client client --threshold 3 --place=6",
         "key rotate old",
         "mandate give shop/ --client client --quota 9 --threshold 3",
     ] {

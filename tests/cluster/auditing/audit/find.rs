@@ -16,13 +16,13 @@ use std::{
 async fn files_are_traced_to_their_uses() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     for key in [
-        "rows",
+        "rows --purpose decrypt",
         "volumes --purpose wrap",
         "ids --purpose derive",
         "release --purpose sign",
         "p256 --suite ecdsa-p256 --committee 1,2 --threshold 2 --acknowledge-fragile",
     ] {
-        ok(&run(&cluster, "operator-1", &format!("key create {key}")));
+        ok(&run(&cluster, "operator-1", &format!("key create {key} --client client")));
     }
     let builder = Client::builder().home(cluster.home("client"));
     let client = builder.timeout(Duration::from_secs(30)).build().unwrap();

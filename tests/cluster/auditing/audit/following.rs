@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[ignore = "ci"]
 async fn followers_miss_no_use_through_outages() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
     export_resumes(&mut cluster).await;
     program_gets_every_use(&mut cluster);
     webhook_is_asked_again(&cluster);

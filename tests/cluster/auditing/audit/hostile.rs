@@ -24,7 +24,7 @@ use std::{fs, process::Command, sync::OnceLock};
 #[ignore = "ci"]
 async fn hidden_and_stolen_uses_are_attributed() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
-    ok(&run(&cluster, "operator-1", "key create ids --purpose derive"));
+    ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
     let journals = [cluster.home("first"), cluster.home("second")];
     let relay = |cluster: &Cluster| Relay::new(cluster, &[1, 2, 3]);
     assert!(derive(relay(&cluster).client(&cluster).journal(&journals[0]), "honest").await);

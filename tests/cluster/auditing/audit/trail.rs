@@ -76,7 +76,7 @@ fn history_shows_what_a_vetoed_order_took() {
             .unwrap_or_else(|| panic!("{list}"))
             .to_owned()
     };
-    operator("key create bills --client client");
+    operator("key create bills --purpose decrypt --client client");
     operator("key grant bills --client client --context app=billing --per-day 9");
     operator("cooling-off set 1h");
     let wider = announce("key grant bills --client client --per-day 10");
@@ -103,7 +103,7 @@ fn history_shows_what_a_vetoed_order_took() {
 fn replaced_restriction_is_shown_once() {
     let cluster = &Cluster::of(3).threshold(2).start();
     let operator = |line: &str| ok(&run(cluster, OPERATOR, line));
-    operator("key create bills --client client");
+    operator("key create bills --purpose decrypt --client client");
     operator("key grant bills --client client --context app=billing");
     operator("cooling-off set 1h --key bills");
     // The second order replaces the first, so it takes nothing that was not lost already.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 fn answers_wait_for_the_demanded_cosignatures() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
-    ok(&cluster.operator(&["key", "create", "release", "--purpose", "sign"]));
+    ok(&cluster.operator(&["key", "create", "release", "--purpose", "sign", "--client=client"]));
     let sealed = cluster.encrypt("demo", b"secret");
     let require = |cluster: &Cluster, key, count| {
         cluster.operator(&["key", "require", key, "--cosignatures", count])

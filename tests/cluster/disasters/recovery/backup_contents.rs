@@ -18,8 +18,8 @@ const VERIFICATION: i32 = 5;
 #[ignore = "long"]
 fn restore_has_exactly_the_freezes_in_force() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
-    order(&cluster, "key create files --client client");
-    order(&cluster, "key create vault --client client");
+    order(&cluster, "key create files --purpose decrypt --client client");
+    order(&cluster, "key create vault --purpose decrypt --client client");
     let ciphertext = cluster.encrypt("files", PLAINTEXT.as_bytes());
     order(&cluster, &appoint_custodians(&cluster));
     let [lifted, _] = ["files", "vault"].map(|key| {

@@ -18,7 +18,10 @@ const REFUSED: i32 = 3;
 fn restore_keeps_exactly_what_was_in_effect() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let [files, vetoed, living, frozen] = ["files", "vetoed", "living", "frozen"].map(|key| {
-        order(&cluster, &format!("key create {key} --client client --quick-deletion"));
+        order(
+            &cluster,
+            &format!("key create {key} --purpose decrypt --client client --quick-deletion"),
+        );
         cluster.encrypt(key, PLAINTEXT.as_bytes())
     });
     admit_leaver(&cluster, &files);
@@ -77,16 +80,16 @@ fn restore_keeps_exactly_what_was_in_effect() {
     assert_has(&ends(&cluster.decrypt(&living), REFUSED), "disabled");
     order(&cluster, "key enable living");
     assert_opens(&cluster, &living);
-    order(&cluster, "key create reused --client client");
+    order(&cluster, "key create reused --purpose decrypt --client client");
     assert!(!quorate(&cluster, ALICE, &format!("order submit {stale}")).status.success());
     assert_opens(&cluster, &cluster.encrypt("reused", PLAINTEXT.as_bytes()));
-    let created = quorate(&cluster, ALICE, "key create new --client client");
+    let created = quorate(&cluster, ALICE, "key create new --purpose decrypt --client client");
     assert_has(&stderr(&created), "a recovery has paused backups");
 }
 
 /// Freezes and deletes the key `reused`. Returns the file of an unsubmitted order that disables it.
 fn delete_namesake(cluster: &Cluster) -> String {
-    order(cluster, "key create reused --client client --quick-deletion");
+    order(cluster, "key create reused --purpose decrypt --client client --quick-deletion");
     let stale = file(cluster, "stale.order");
     ok(&quorate(cluster, BOB, &format!("key disable reused --order-out {stale}")));
     ok(&quorate(cluster, ALICE, &format!("order sign {stale} --yes")));

@@ -79,7 +79,7 @@ fn drill_fails_where_the_recovery_is_refused() {
     let [older, newer] = ["older", "newer"].map(|name| file(&cluster, name));
     let drill = |dir| ends(&quorate(&cluster, ALICE, &format!("drill restore {dir} --check")), 6);
     ok(&quorate(&cluster, ALICE, &format!("backup fetch {older}")));
-    ok(&quorate(&cluster, ALICE, "key create later --client client"));
+    ok(&quorate(&cluster, ALICE, "key create later --purpose decrypt --client client"));
     ok(&quorate(&cluster, ALICE, &format!("backup fetch {newer}")));
     assert_has(&drill(&older), "older than the copy that this home fetched");
     // Only the home has this rule.

@@ -30,7 +30,7 @@ const VERIFICATION: i32 = 5;
 fn older_backup_is_refused_and_keeps_what_its_signers_have_signed() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let [open, frozen, ruled, halted] = ["open", "frozen", "ruled", "halted"].map(|key| {
-        order(&cluster, &format!("key create {key} --client client"));
+        order(&cluster, &format!("key create {key} --purpose decrypt --client client"));
         cluster.encrypt(key, PLAINTEXT.as_bytes())
     });
     order(&cluster, &appoint_custodians(&cluster));
@@ -49,7 +49,7 @@ fn older_backup_is_refused_and_keeps_what_its_signers_have_signed() {
     decide(&cluster, "cooling-off set 48h --key ruled", &[BOB, ALICE]);
     // This end waits, and so could have been vetoed.
     decide(&cluster, "key require-approval ruled --none", &[ALICE, BOB]);
-    order(&cluster, "key create later --client client");
+    order(&cluster, "key create later --purpose decrypt --client client");
     decide(&cluster, "key require-approval later --approver operator-3", &[ALICE, BOB]);
     // Their last signer takes no part in the recovery.
     decide(&cluster, "cooling-off set 24h --key frozen", &[ALICE, CAROL]);
@@ -163,7 +163,7 @@ fn copies_are_judged_by_their_age(cluster: &Cluster) {
 #[ignore = "ci"]
 fn second_recovery_keeps_what_an_unconfirmed_one_has_taken_from_a_home() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
-    order(&cluster, "key create ruled --client client");
+    order(&cluster, "key create ruled --purpose decrypt --client client");
     quorate(&cluster, ALICE, "key require-approval ruled --approver operator-3");
     let mut sources = String::new();
     for name in ["first", "second"] {

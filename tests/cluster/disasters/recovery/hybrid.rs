@@ -25,7 +25,7 @@ fn hybrid_keys_outlast_a_total_loss() {
     cluster.start_node(5);
     cluster.wait_until_serving();
     wait_for_dealers(&cluster, 5);
-    order(&cluster, "key create decrypt --hybrid --client client");
+    order(&cluster, "key create decrypt --purpose decrypt --hybrid --client client");
     let sealed = ["wrap", "decrypt"].map(|key| cluster.encrypt(key, PLAINTEXT.as_bytes()));
     drills_count_seats_and_agreement(&cluster);
 

@@ -28,9 +28,9 @@ fn lost_keys_keep_their_names_and_return() {
 
     free_name(&cluster, "shop/freed");
     assert_names_are_reserved(&cluster);
-    ok(&quorate(&cluster, HOLDER, "key create shop/freed"));
+    ok(&quorate(&cluster, HOLDER, "key create shop/freed --purpose decrypt"));
     let newer = cluster.encrypt("shop/freed", PLAINTEXT.as_bytes());
-    order(&cluster, "key create reused --client client --reuse-lost-name");
+    order(&cluster, "key create reused --purpose decrypt --client client --reuse-lost-name");
     let displaced = cluster.encrypt("reused", PLAINTEXT.as_bytes());
 
     // Each old disk lies where a guided recovery leaves it.
@@ -63,11 +63,11 @@ fn populate(cluster: &Cluster) -> [Vec<u8>; 3] {
     order(cluster, &format!("mandate give shop/ --client client --quota 9 {FRAGILE}"));
     order(cluster, "mandate give app/ --client client --quota 9 --threshold 2");
     for key in ["shop/lost", "shop/freed", "app/paused", "app/banned"] {
-        ok(&quorate(cluster, HOLDER, &format!("key create {key}")));
+        ok(&quorate(cluster, HOLDER, &format!("key create {key} --purpose decrypt")));
     }
     ok(&quorate(cluster, HOLDER, "key disable app/paused"));
     order(cluster, "key disable app/banned");
-    order(cluster, "key create guarded --client client --grant-days 9");
+    order(cluster, "key create guarded --purpose decrypt --client client --grant-days 9");
     order(cluster, "cooling-off set 48h --key guarded");
     let waiting = file(cluster, "waiting.order");
     let grant = format!("key grant guarded --client client --days 99 --order-out {waiting}");
@@ -75,7 +75,7 @@ fn populate(cluster: &Cluster) -> [Vec<u8>; 3] {
     ok(&quorate(cluster, BOB, &format!("order sign {waiting} --yes")));
     ends(&quorate(cluster, BOB, &format!("order submit {waiting}")), COOLS_OFF);
     [("files", "--threshold 2"), ("payroll", FRAGILE), ("reused", FRAGILE)].map(|(key, shape)| {
-        order(cluster, &format!("key create {key} --client client {shape}"));
+        order(cluster, &format!("key create {key} --purpose decrypt --client client {shape}"));
         cluster.encrypt(key, PLAINTEXT.as_bytes())
     })
 }
@@ -90,10 +90,10 @@ fn assert_holder_keeps_its_say(cluster: &Cluster) {
 }
 
 fn assert_names_are_reserved(cluster: &Cluster) {
-    let created = quorate(cluster, ALICE, "key create payroll --client client");
+    let created = quorate(cluster, ALICE, "key create payroll --purpose decrypt --client client");
     assert_has(&ends(&created, USAGE), "--reuse-lost-name");
     order(cluster, "mandate give shop/ --client client --quota 9");
-    let created = quorate(cluster, HOLDER, "key create shop/lost");
+    let created = quorate(cluster, HOLDER, "key create shop/lost --purpose decrypt");
     assert!(!created.status.success());
     assert_has(&stderr(&created), "was lost in a recovery");
     let desired = file(cluster, "cluster.toml");

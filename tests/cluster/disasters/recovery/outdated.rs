@@ -98,7 +98,7 @@ fn recover_despite_older_records(disks: &[u16]) {
 /// the restrictions. Returns ciphertexts of both versions of one key, and of the key without a grant.
 fn outdate(cluster: &Cluster) -> (Tap, [Vec<u8>; 3]) {
     let [first, closed] = ["files", "closed"].map(|key| {
-        order(cluster, &format!("key create {key} --client client"));
+        order(cluster, &format!("key create {key} --purpose decrypt --client client"));
         cluster.encrypt(key, PLAINTEXT.as_bytes())
     });
     order(cluster, &appoint_custodians(cluster));

@@ -21,9 +21,9 @@ const OTHER_PROVIDER: &str = "has node 1 as an own node, and its successor has a
 #[ignore = "long"]
 fn recovery_keeps_own_nodes_with_their_owner() {
     let mut cluster = Cluster::of(4).threshold(3).operators(3).start();
-    order(&cluster, "key create files --client client");
-    order(&cluster, "key create moved --client client --threshold 2");
-    order(&cluster, "key create unmoved --client client --threshold 2");
+    order(&cluster, "key create files --purpose decrypt --client client");
+    order(&cluster, "key create moved --purpose decrypt --client client --threshold 2");
+    order(&cluster, "key create unmoved --purpose decrypt --client client --threshold 2");
     let ciphertext = cluster.encrypt("files", PLAINTEXT.as_bytes());
     (1..=4).for_each(|node| snapshot(&cluster, node));
     for home in [ALICE, BOB] {

@@ -7,7 +7,7 @@ use std::fs;
 
 /// Creates the key `vault` with an approval rule, a cooling-off, and a freeze. Returns the freeze.
 pub(super) fn restrict(cluster: &Cluster) -> String {
-    order(cluster, "key create vault --client client");
+    order(cluster, "key create vault --purpose decrypt --client client");
     order(cluster, "key require-approval vault --approver operator-3");
     order(cluster, "key require-approval vault --approver operator-2");
     order(cluster, "cooling-off set 48h --key vault");

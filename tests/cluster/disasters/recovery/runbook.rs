@@ -308,7 +308,7 @@ fn public_keys(cluster: &Cluster) -> [String; 4] {
 /// Starts a cluster with the key `files`, and returns a ciphertext that the client has opened.
 fn cluster_with_data() -> (Cluster, Vec<u8>) {
     let cluster = Cluster::of(5).threshold(3).operators(3).start();
-    order(&cluster, "key create files --client client");
+    order(&cluster, "key create files --purpose decrypt --client client");
     let ciphertext = cluster.encrypt("files", PLAINTEXT.as_bytes());
     assert_opens(&cluster, &ciphertext);
     (cluster, ciphertext)

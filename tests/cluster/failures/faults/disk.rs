@@ -152,7 +152,7 @@ fn full_disk_suspends_node_until_space_returns() {
     cluster.start_node(2);
     cluster.wait_until_serving();
     assert_eq!(cluster.decrypt(&sealed).stdout, b"kept", "with the others");
-    let out = cluster.operator(&["key", "create", "more"]);
+    let out = cluster.operator(&["key", "create", "more", "--purpose=decrypt", "--client=client"]);
     assert!(!out.status.success() && said(&out).contains("step from node-1"), "{}", said(&out));
     assert!(said(&out).contains("node 1 says: its disk is too full"), "{}", said(&out));
     let out = cluster.operator(&["cluster", "status"]);

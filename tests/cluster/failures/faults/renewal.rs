@@ -176,7 +176,7 @@ fn renewal_survives_a_kill_of_any_party() {
             // Each renewal leaves rosters, orders and postings that the next identity must be given. In one
             // cluster the last write would therefore recede as the kills advance.
             let mut cluster = Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
-            ok(&order(&cluster, "key create k --client client"));
+            ok(&order(&cluster, "key create k --purpose decrypt --client client"));
             let (sealed, fault) = (cluster.encrypt("k", b"kept"), Fault::none_yet());
             victim.revive(&mut cluster, &fault);
             cluster.wait_until_serving();

@@ -164,7 +164,9 @@ pub(crate) fn granted(cluster: &Cluster, index: u16) -> usize {
 /// Makes a key, beside what the test does.
 pub(crate) fn birth(cluster: &Cluster, name: &str) -> JoinHandle<Output> {
     let (home, name) = (cluster.home("operator-1"), name.to_owned());
-    thread::spawn(move || run(&home, &["key", "create", &name], b""))
+    thread::spawn(move || {
+        run(&home, &["key", "create", &name, "--purpose=decrypt", "--client=client"], b"")
+    })
 }
 
 /// Decrypts until it fails, beside what the test does; how often it did not.

@@ -48,7 +48,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
     assert_eq!(run(cluster, "operator-1", &line).status.code(), Some(9));
     ok(&order(cluster, "mandate end old/"));
     for key in ["k", "early"] {
-        ok(&order(cluster, &format!("key create {key} --client client {PLACE}")));
+        ok(&order(cluster, &format!("key create {key} --purpose decrypt --client client {PLACE}")));
     }
     // The move of the second version needs no wait of its own.
     ok(&order(cluster, "key rotate k --committee 1,2,3,4 --acknowledge-fragile"));
@@ -57,7 +57,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
         ok(&order(cluster, &format!("key schedule-rotation {key} --every 30d")));
     }
     ok(&order(cluster, &format!("mandate give shop/ --client client --quota 9 {PLACE}")));
-    ok(&run(cluster, "client", "key create shop/a"));
+    ok(&run(cluster, "client", "key create shop/a --purpose decrypt"));
     ok(&order(cluster, "cooling-off set 3s"));
 
     let drain = run(cluster, "operator-1", "share drain 3 --to 4 --acknowledge-fragile");
@@ -76,7 +76,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
 
     // The mandate's successor still awaits its approval.
     assert!(stderr(&run(cluster, "client", "key rotate shop/a")).contains("would undo"));
-    let refused = stderr(&run(cluster, "client", "key create shop/b"));
+    let refused = stderr(&run(cluster, "client", "key create shop/b --purpose decrypt"));
     assert!(refused.contains("drained"), "{refused}");
     let again = "mandate give shop/ --client client --quota 9 --committee 1,2,4";
     assert!(advice(cluster, "mandates")[0].contains(again));
@@ -84,7 +84,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
     eventually("the mandate follows", || {
         run(cluster, "client", "key rotate shop/a").status.success()
     });
-    ok(&run(cluster, "client", "key create shop/b"));
+    ok(&run(cluster, "client", "key create shop/b --purpose decrypt"));
     assert!(is_drained(cluster, "shop/a", 2) && advice(cluster, "mandates").is_empty());
 
     // The move of a single version leaves the schedule as it is, so nodes must hold that back.
@@ -110,14 +110,14 @@ fn drain_is_whole_and_nothing_undoes_it() {
 #[ignore = "ci"]
 fn key_made_during_a_drain_is_a_finding() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
-    ok(&order(cluster, &format!("key create k --client client {PLACE}")));
+    ok(&order(cluster, &format!("key create k --purpose decrypt --client client {PLACE}")));
     let line = "share drain 3 --to 4 --acknowledge-fragile";
     let give = format!("mandate give shop/ --client client --quota 9 {PLACE}");
     let mandate = ok(&run(cluster, "operator-1", &give));
     let drain = run(cluster, "operator-1", line);
     let (proposed, told) = (ok(&drain), stderr(&drain));
     assert!(told.contains("is proposed, and would place new keys on node 3"), "{told}");
-    ok(&order(cluster, &format!("key create late --client client {PLACE}")));
+    ok(&order(cluster, &format!("key create late --purpose decrypt --client client {PLACE}")));
     ok(&approve(cluster, "operator-2", &proposed));
     eventually("the status names it", || {
         advice(cluster, "drain").concat().contains("share drain 3")
@@ -134,16 +134,16 @@ fn key_made_during_a_drain_is_a_finding() {
 #[ignore = "long"]
 fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).clocks().start();
-    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "key create k --purpose decrypt --client client"));
     ok(&order(cluster, "key ungrant k --client client"));
     ok(&order(cluster, "mandate give shop/ --client client --quota 9"));
-    ok(&run(cluster, "client", "key create shop/old"));
+    ok(&run(cluster, "client", "key create shop/old --purpose decrypt"));
     ok(&run(cluster, "client", "key schedule-deletion shop/old --days 7 --yes"));
     ok(&order(cluster, "cooling-off set 3s"));
 
     // The operator who leaves has signed the mandate, and announces the roster.
     let roster = announced(cluster, &order(cluster, "cluster operator remove operator-2 --yes"));
-    ok(&run(cluster, "client", "key create shop/new"));
+    ok(&run(cluster, "client", "key create shop/new --purpose decrypt"));
     let sealed = cluster.encrypt("shop/new", b"secret");
     until_stage(cluster, &roster, "due");
     // Without a coordinator, nobody submits the grant before the roster.

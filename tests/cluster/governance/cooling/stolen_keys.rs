@@ -20,7 +20,7 @@ fn grant(cluster: &Cluster, user: &str) -> String {
 
 fn locked() -> Cluster {
     let cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();
-    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&order(&cluster, &["key", "create", "k", "--purpose=decrypt", "--client=client"]));
     ok(&order(&cluster, &["key", "ungrant", "k", "--client", "client"]));
     ok(&order(&cluster, &["cooling-off", "set", "1h"]));
     cluster

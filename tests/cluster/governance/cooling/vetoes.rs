@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 #[ignore = "ci"]
 fn veto_that_cannot_be_checked_is_no_success() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
-    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&order(&cluster, &["key", "create", "k", "--purpose=decrypt", "--client=client"]));
     ok(&order(&cluster, &["key", "ungrant", "k", "--client", "client"]));
     ok(&order(&cluster, &["cooling-off", "set", "1h"]));
     let grant = announced(&cluster, &order(&cluster, &["key", "grant", "k", "--client", "client"]));
@@ -44,7 +44,7 @@ fn veto_that_cannot_be_checked_is_no_success() {
 #[ignore = "ci"]
 fn late_veto_says_so_in_an_outage() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
-    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&order(&cluster, &["key", "create", "k", "--purpose=decrypt", "--client=client"]));
     let proposed = json(&carol(&cluster, &["cooling-off", "set", "1h"]));
     let rule = proposed["order"].as_str().unwrap();
     ok(&cluster.operator(&["order", "approve", rule, "--yes"]));
@@ -61,7 +61,7 @@ fn who_owns_omits_what_a_vetoed_order_has_withdrawn() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let grant =
         |claim| order(&cluster, &["key", "grant", "k", "--client", "client", "--claim", claim]);
-    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&order(&cluster, &["key", "create", "k", "--purpose=decrypt", "--client=client"]));
     ok(&grant("user=ada"));
     ok(&order(&cluster, &["cooling-off", "set", "1h"]));
     assert!(ok(&cluster.operator(&["who-owns", "k"])).contains("user=ada"));
@@ -89,7 +89,7 @@ fn one_grant_ends_many_forks_at_late_nodes_too() {
         let claim = format!("user={user}");
         order(cluster, &["key", "grant", "k", "--client", "client", "--claim", &claim])
     };
-    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&order(&cluster, &["key", "create", "k", "--purpose=decrypt", "--client=client"]));
     ok(&grant(&cluster, "ada"));
     ok(&order(&cluster, &["cooling-off", "set", "1s"]));
     ok(&carol(&cluster, &["order", "veto", "--all"]));
@@ -132,7 +132,10 @@ fn join_at_one_node() -> (Cluster, String) {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let ann = IdentityKey::from_seed(&[7; 32]).public().to_string();
     ok(&order(&cluster, &["client", "add", "ann", &ann]));
-    ok(&order(&cluster, &["key", "create", "k"]));
+    ok(&order(
+        &cluster,
+        &["key", "create", "k", "--purpose=decrypt", "--client=client", "--client=ann"],
+    ));
     ok(&order(&cluster, &["group", "add", "web", "client"]));
     ok(&order(&cluster, &["cooling-off", "set", "1s", "--key", "k"]));
 

@@ -15,7 +15,7 @@ use std::{
 fn every_kind_is_listed_shown_exported_and_flagged() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let start_backups = appoint_custodians(&cluster);
-    let key = decide(&cluster, "key create demo --client client", 0);
+    let key = decide(&cluster, "key create demo --purpose decrypt --client client", 0);
     decide(&cluster, &format!("client add crm {}", public(1)), 0);
     let cursor = cluster.home("export.cursor");
     let export = format!("audit export --cursor {}", cursor.display());

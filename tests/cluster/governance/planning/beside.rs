@@ -7,10 +7,10 @@ fn plan_shows_what_other_versions_gain_and_lose() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
     let clients = clients(cluster, &["shop", "crm"]);
     ok(&apply(cluster, &clients));
-    order(cluster, "key create mix --client shop");
+    order(cluster, "key create mix --purpose decrypt --client shop");
     let first = seal(cluster, "mix");
     order(cluster, "key rotate mix --client crm --yes");
-    order(cluster, "key create brief --client shop --grant-days 5");
+    order(cluster, "key create brief --purpose decrypt --client shop --grant-days 5");
     assert!(opens(cluster, "shop", &first));
 
     fs::remove_file(file(cluster)).unwrap();

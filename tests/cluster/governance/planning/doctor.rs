@@ -90,7 +90,7 @@ fn doctor_names_risks_and_readers_only_read() {
     for line in [
         "apply FILE --yes",
         "key grant k --client ci",
-        "key create own",
+        "key create own --purpose decrypt --client ci",
         "share refresh k --yes",
         "freeze key k --reason none",
     ] {
@@ -120,7 +120,11 @@ fn finding(cluster: &Cluster, home: &str, code: &str) -> Option<Value> {
 fn doctor_sees_forks_and_vetoed_plans() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
     let rival = cluster.home("rival").display().to_string();
-    ok(&run(cluster, "operator-1", &format!("key create k --client client --order-out {rival}")));
+    ok(&run(
+        cluster,
+        "operator-1",
+        &format!("key create k --purpose decrypt --client client --order-out {rival}"),
+    ));
     ok(&run(cluster, "operator-3", &format!("order sign {rival} --yes")));
     let text = clients(cluster, &["ci"])
         + "[groups.a]\nmembers = [\"ci\"]\n[groups.b]\nmembers = [\"ci\"]\n\
@@ -218,9 +222,9 @@ fn erasure_of_a_tenant_raises_no_warning() {
     let cluster = &Cluster::of(3).threshold(2).start();
     let operator = |line| ok(&run(cluster, "operator-1", line));
     operator("mandate give shop/ --client client --quota 99 --quick-deletion");
-    operator("key create payroll");
+    operator("key create payroll --purpose decrypt --client client");
     for name in ["shop/waiting", "shop/destroyed"] {
-        ok(&run(cluster, "client", &format!("key create {name}")));
+        ok(&run(cluster, "client", &format!("key create {name} --purpose decrypt")));
     }
     let doctor = || checked(cluster, "operator-1", "doctor");
     let before = subjects(&doctor(), "warning");
@@ -260,7 +264,7 @@ impl Drop for Running {
 #[ignore = "long"]
 fn doctor_finds_a_coordinator_that_has_missed_all_renewals() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
-    order(cluster, "key create k --client client");
+    order(cluster, "key create k --purpose decrypt --client client");
     (1..=3).for_each(|node| renew(cluster, node));
     let start = || {
         let program = quorate_tests::binary("quorate-coordinator");

@@ -19,10 +19,13 @@ fn finding(cluster: &Cluster, words: &str) -> Option<Value> {
 /// Creates a holder's key and an operators' key without node 5, and returns the remedy of `doctor`.
 fn create_without_a_node(cluster: &mut Cluster, name: &str) -> String {
     cluster.kill(5);
-    let created = run(cluster, "client", &format!("key create app/{name}"));
+    let created = run(cluster, "client", &format!("key create app/{name} --purpose decrypt"));
     ok(&created);
     assert!(stderr(&created).contains("no share is confirmed at node 5"), "{}", stderr(&created));
-    order(cluster, &format!("key create {name} --client client --allow-absent 1 --yes"));
+    order(
+        cluster,
+        &format!("key create {name} --purpose decrypt --client client --allow-absent 1 --yes"),
+    );
     cluster.start_node(5);
     cluster.wait_until_serving();
     let gap = format!("node-5 lacks its share of app/{name} version 1, {name} version 1");

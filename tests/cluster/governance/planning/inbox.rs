@@ -59,7 +59,7 @@ fn stale_plan_is_named_and_finished_one_closed() {
     assert!(!apply(cluster, &format!("{head}[keys.new]\nclients = [\"a\"]\n")).status.success());
     cluster.start_node(3);
     cluster.wait_until_serving();
-    order(cluster, "key create new --client a --threshold 2");
+    order(cluster, "key create new --purpose decrypt --client a --threshold 2");
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
     let closed = run(cluster, "operator-3", "--strict apply FILE");
     assert!(closed.status.success() && !stderr(&closed).contains("continuing"), "{closed:?}");
@@ -122,7 +122,9 @@ fn rotation_shows_the_grants_in_force_and_advises_no_freeze() {
     for text in [ok(&proposed), stderr(&approved)] {
         assert!(text.contains("7 items a day") && !text.contains("a without end"), "{text}");
     }
-    for output in [proposed, run(cluster, "operator-1", "key create other --client a")] {
+    for output in
+        [proposed, run(cluster, "operator-1", "key create other --purpose decrypt --client a")]
+    {
         let told = stderr(&output);
         assert!(told.contains("not in effect yet") && !told.contains("freeze"), "{told}");
     }

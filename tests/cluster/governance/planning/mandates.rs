@@ -9,9 +9,10 @@ fn apply_gives_no_mandate_back() {
     let head = clients(cluster, &["a", "b", "c"])
         + "[defaults]\nthreshold = 2\n[rules]\ncooling_off = \"2d\"\n[mandates.\"app/\"]\n";
     let held_by = |client| format!("{head}client = \"{client}\"\nquota = 9\n");
-    let assert_barred = || assert_exit(&run(cluster, "a", "key create app/second"), 3);
+    let assert_barred =
+        || assert_exit(&run(cluster, "a", "key create app/second --purpose decrypt"), 3);
     ok(&apply(cluster, &held_by("a")));
-    ok(&run(cluster, "a", "key create app/first"));
+    ok(&run(cluster, "a", "key create app/first --purpose decrypt"));
     assert_exit(&apply(cluster, &held_by("b")), 8);
     assert_barred();
 

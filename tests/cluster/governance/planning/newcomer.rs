@@ -12,7 +12,9 @@ fn cluster_with_a_key() -> Cluster {
     let cluster = Cluster::of(3).threshold(2).start();
     let other = clients(&cluster, &["other"]);
     let key = other.split('"').nth(1).unwrap();
-    for line in ["key create k --client client", &format!("client add other={key}")] {
+    for line in
+        ["key create k --purpose decrypt --client client", &format!("client add other={key}")]
+    {
         ok(&run(&cluster, "operator-1", line));
     }
     ok(&run(&cluster, "operator-1", "group add web other"));
@@ -32,7 +34,7 @@ fn wrong_home_is_the_only_thing_said() {
         ("share schedule --ended", 3),
         ("cluster apply", 1),
         ("key create new", 1),
-        ("key create new --client client", 1),
+        ("key create new --purpose decrypt --client client", 1),
         ("key rotate k", 1),
         ("key schedule-rotation k --end", 2),
         ("key grant k --client other", 2),

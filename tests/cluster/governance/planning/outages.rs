@@ -46,7 +46,10 @@ fn stopped_plan_blocks_no_revocation_and_is_superseded() {
 #[ignore = "ci"]
 fn silent_holders_are_no_absence() {
     let cluster = &mut Cluster::of(4).threshold(2).start();
-    for line in ["key create k --committee 3,4", "key rotate k --committee 1,2"] {
+    for line in [
+        "key create k --purpose decrypt --client client --committee 3,4",
+        "key rotate k --committee 1,2",
+    ] {
         ask(cluster, &format!("{line} --threshold 2 --acknowledge-fragile"));
     }
     cluster.kill(3);

@@ -3,7 +3,8 @@
 use super::*;
 
 const NEW_KEY: &str = "[keys.new]\nclients = [\"shop\"]\n";
-const CREATION: &str = "key create new --client shop --threshold 3 --allow-absent 1 --yes";
+const CREATION: &str =
+    "key create new --purpose decrypt --client shop --threshold 3 --allow-absent 1 --yes";
 const NO_BACKUP: &str = "[backup]\noff = true\n";
 
 #[test]

@@ -27,7 +27,7 @@ fn assert_all_are_refreshed(cluster: &Cluster, versions: &[&str]) {
 #[ignore = "long"]
 fn rule_covers_later_keys_and_outlasts_rosters() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().log_filter("info").start();
-    order(cluster, "key create early --client client");
+    order(cluster, "key create early --purpose decrypt --client client");
     let early = seal(cluster, "early");
     let clients = clients(cluster, &["app"]);
     let text = format!("[rules]\nrefresh_every = \"6h\"\n[defaults]\nthreshold = 2\n{clients}");
@@ -38,7 +38,7 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
         "[keys.later]\nclients = [\"app\"]\n[mandates.\"app/\"]\nclient = \"app\"\nquota = 1\n";
     ok(&apply(cluster, &(text + more)));
     order(cluster, "key rotate early");
-    ok(&run(cluster, "app", "key create app/own"));
+    ok(&run(cluster, "app", "key create app/own --purpose decrypt"));
     let sealed = [("client", "early"), ("app", "later"), ("app", "app/own")];
     let sealed = sealed.map(|(client, key)| (client, seal(cluster, key)));
     let versions = ["app/own 1", "early 1", "early 2", "later 1"];
@@ -79,7 +79,7 @@ fn reports_date_the_last_and_next_refresh() {
     };
     let time = |refresh: &Value, field: &str| refresh[field].as_u64().expect("a time");
 
-    order(&cluster, "key create k --client client");
+    order(&cluster, "key create k --purpose decrypt --client client");
     let new = reaches(&cluster, "not-scheduled", "not scheduled");
     assert_eq!((&new["never_refreshed"], &new["last_at"]), (&json!(true), &Value::Null));
 

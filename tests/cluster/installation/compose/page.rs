@@ -86,7 +86,10 @@ fn released_commands_and_volumes_work_with_compose_1() {
     });
     user.follow(&released, &[START]);
     // A key of the user's own, which has the name of a ready one.
-    user.must("docker compose run --rm cli quorate key create example-sign --purpose wrap");
+    user.must(
+        "docker compose run --rm cli quorate key create example-sign \
+        --purpose wrap --client client",
+    );
 
     fs::write(&file, current).unwrap();
     user.must("docker compose up --build --detach");

@@ -14,8 +14,8 @@ use tokio::runtime::Runtime;
 fn nothing_is_encrypted_under_a_deleted_key() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     let order = |line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
-    order("key create k --quick-deletion");
-    order("key create w --purpose wrap");
+    order("key create k --purpose decrypt --client client --quick-deletion");
+    order("key create w --purpose wrap --client client");
     order("key describe k --alias alias");
     let (runtime, context) = (Runtime::new().unwrap(), EncryptionContext::default());
     let _inside = runtime.enter();

@@ -7,13 +7,18 @@ use super::*;
 fn allowance_for_one_ceremony_does_not_last() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).clocks().start();
     for key in ["once", "standing"] {
-        carry_out(&cluster, &format!("key create {key} --threshold 2 --client client"));
+        carry_out(
+            &cluster,
+            &format!("key create {key} --purpose decrypt --threshold 2 --client client"),
+        );
     }
     refresh_by_rule(&cluster);
     cluster.kill(4);
-    for line in
-        ["share refresh once", "key rotate once", "key create born --threshold 2 --client client"]
-    {
+    for line in [
+        "share refresh once",
+        "key rotate once",
+        "key create born --purpose decrypt --threshold 2 --client client",
+    ] {
         let (author, signer) = order(&cluster, &format!("{line} --allow-absent-once 1 --yes"));
         ok(&signer);
         has(&said(&signer), "ONLY ONCE");

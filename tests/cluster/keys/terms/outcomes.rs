@@ -6,8 +6,11 @@ use super::*;
 #[ignore = "long"]
 fn missed_target_fails_for_every_submitter() {
     let mut cluster = Cluster::of(5).threshold(2).operators(3).start();
-    carry_out(&cluster, "key create a --threshold 2 --client client");
-    carry_out(&cluster, "key create b --threshold 2 --committee 1,2,3,4 --client client");
+    carry_out(&cluster, "key create a --purpose decrypt --threshold 2 --client client");
+    carry_out(
+        &cluster,
+        "key create b --purpose decrypt --threshold 2 --committee 1,2,3,4 --client client",
+    );
     cluster.kill(5);
     let fails = |output: &Output, words: &str| {
         assert_eq!(output.status.code(), Some(1), "{}", said(output));
@@ -53,7 +56,11 @@ fn missed_target_fails_for_every_submitter() {
 #[ignore = "ci"]
 fn lone_operator_gets_the_same_outcomes() {
     let mut cluster = Cluster::of(5).threshold(2).start();
-    ok(&run(&cluster, ALICE, "key create b --threshold 2 --committee 1,2,3,4"));
+    ok(&run(
+        &cluster,
+        ALICE,
+        "key create b --purpose decrypt --client client --threshold 2 --committee 1,2,3,4",
+    ));
     cluster.kill(5);
     let drained = run(&cluster, ALICE, "share drain 4 --to 5 --allow-absent-once 1 --yes");
     assert_eq!(drained.status.code(), Some(1), "{}", said(&drained));

@@ -39,7 +39,10 @@ fn reviews_status_and_doctor_know_of_canaries() {
         ok(&run(cluster, "ada", &format!("canary sign {node} --yes")));
     }
     for key in ["k", "other"] {
-        carry_out(cluster, &format!("key create {key} --threshold 2 --client client"));
+        carry_out(
+            cluster,
+            &format!("key create {key} --purpose decrypt --threshold 2 --client client"),
+        );
     }
     carry_out(cluster, "key require k --canaries");
     assert_eq!(
@@ -71,8 +74,14 @@ fn reviews_status_and_doctor_know_of_canaries() {
 #[ignore = "long"]
 fn removal_names_stranded_and_fragile_keys() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
-    carry_out(&cluster, "key create records --threshold 3 --hybrid --client client");
-    carry_out(&cluster, "key create witnessed --threshold 2 --committee 1,2,3,4 --client client");
+    carry_out(
+        &cluster,
+        "key create records --purpose decrypt --threshold 3 --hybrid --client client",
+    );
+    carry_out(
+        &cluster,
+        "key create witnessed --purpose decrypt --threshold 2 --committee 1,2,3,4 --client client",
+    );
     carry_out(&cluster, "key require witnessed --cosignatures 3");
     warns(
         &cluster,
@@ -92,8 +101,14 @@ fn removal_names_stranded_and_fragile_keys() {
 #[ignore = "long"]
 fn refresh_names_the_waiting_drain_that_it_cancels() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
-    carry_out(cluster, "key create k --threshold 2 --committee 1,2,3 --client client");
-    carry_out(cluster, "key create other --threshold 2 --committee 1,2,4 --client client");
+    carry_out(
+        cluster,
+        "key create k --purpose decrypt --threshold 2 --committee 1,2,3 --client client",
+    );
+    carry_out(
+        cluster,
+        "key create other --purpose decrypt --threshold 2 --committee 1,2,4 --client client",
+    );
     carry_out(cluster, "cooling-off set 48h");
     assert_eq!(order(cluster, "share drain 3 --to 4").1.status.code(), Some(8));
     for line in ["share refresh k", "share refresh --all", "key rotate k"] {
@@ -106,7 +121,7 @@ fn refresh_names_the_waiting_drain_that_it_cancels() {
 #[ignore = "ci"]
 fn freeze_of_a_node_costs_a_spare_and_stops_only_moves() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).start();
-    carry_out(cluster, "key create k --threshold 2 --client client");
+    carry_out(cluster, "key create k --purpose decrypt --threshold 2 --client client");
     let mut freeze = std::process::Command::new(quorate_tests::binary("quorate-node"));
     freeze.args(["freeze", "--key", "k", "--reason", "test", "--home"]).arg(cluster.home("node-2"));
     ok(&freeze.output().unwrap());
@@ -121,7 +136,11 @@ fn freeze_of_a_node_costs_a_spare_and_stops_only_moves() {
 #[ignore = "ci"]
 fn hybrid_version_is_refused_an_absence() {
     let cluster = &Cluster::of(5).threshold(3).start();
-    let refused = run(cluster, ALICE, "key create k --hybrid --allow-absent-once 1 --yes");
+    let refused = run(
+        cluster,
+        ALICE,
+        "key create k --purpose decrypt --client client --hybrid --allow-absent-once 1 --yes",
+    );
     assert_eq!(refused.status.code(), Some(2), "{}", said(&refused));
     has(&stderr(&refused), "a hybrid version is made by all of its nodes");
 }
@@ -130,7 +149,7 @@ fn hybrid_version_is_refused_an_absence() {
 #[ignore = "ci"]
 fn outage_that_takes_the_last_spare_cosigner_is_reported() {
     let mut cluster = Cluster::of(5).threshold(3).start();
-    ok(&run(&cluster, ALICE, "key create k --client client"));
+    ok(&run(&cluster, ALICE, "key create k --purpose decrypt --client client"));
     ok(&run(&cluster, ALICE, "key require k --cosignatures 3"));
     cluster.kill(5);
     eventually("doctor sees the outage", || findings(&cluster, "key_at_threshold").len() == 1);

@@ -9,7 +9,7 @@ fn unfinished_reshares_are_named_kept_and_finished() {
     for key in
         ["raised --threshold 2", "moved --threshold 2 --committee 1,2,3", "plain --threshold 2"]
     {
-        carry_out(&cluster, &format!("key create {key} --client client"));
+        carry_out(&cluster, &format!("key create {key} --purpose decrypt --client client"));
     }
     let sealed = cluster.encrypt("raised", b"secret");
     cluster.kill(4);
@@ -65,7 +65,7 @@ fn unfinished_reshares_are_named_kept_and_finished() {
 #[ignore = "long"]
 fn rule_finishes_a_refresh_of_an_earlier_roster() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).clocks().start();
-    carry_out(&cluster, "key create k --threshold 2 --client client");
+    carry_out(&cluster, "key create k --purpose decrypt --threshold 2 --client client");
     refresh_by_rule(&cluster);
     cluster.kill(3);
     stall(&cluster, "share refresh k");
@@ -87,7 +87,7 @@ fn rule_finishes_a_refresh_of_an_earlier_roster() {
 #[ignore = "long"]
 fn stalled_reshare_states_the_terms_of_every_version() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).clocks().start();
-    carry_out(&cluster, "key create k --threshold 2 --client client");
+    carry_out(&cluster, "key create k --purpose decrypt --threshold 2 --client client");
     carry_out(&cluster, "key rotate k");
     cluster.kill(4);
     stall(&cluster, "share reshare k --threshold 3");
@@ -109,7 +109,11 @@ fn stalled_reshare_states_the_terms_of_every_version() {
 #[ignore = "ci"]
 fn stalled_drain_of_a_lone_operator_covers_every_version() {
     let mut cluster = Cluster::of(4).threshold(2).start();
-    ok(&run(&cluster, ALICE, "key create k --threshold 2 --committee 1,2,3"));
+    ok(&run(
+        &cluster,
+        ALICE,
+        "key create k --purpose decrypt --client client --threshold 2 --committee 1,2,3",
+    ));
     ok(&run(&cluster, ALICE, "key rotate k"));
     cluster.kill(4);
     assert!(!run(&cluster, ALICE, "share drain 3 --to 4").status.success());

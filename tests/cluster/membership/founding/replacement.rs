@@ -22,11 +22,13 @@ const MISCONFIGURED: i32 = 78;
 #[ignore = "ci"]
 fn replacement_survives_a_stop_at_every_step() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "key create k --purpose decrypt --client client"));
     ok(&order(cluster, "mandate give shop/ --client client --quota 1000"));
     let ciphertext = cluster.encrypt("k", b"kept");
     cluster.kill(3);
-    assert!(!order(cluster, "key create unborn").status.success());
+    assert!(
+        !order(cluster, "key create unborn --purpose decrypt --client client").status.success()
+    );
     ends(start(cluster, ALICE, "cluster replace node-3"), USAGE, "replace node-3 --invite");
 
     let line = format!("cluster replace node-3 --invite --endpoint {}", reserved_address());
@@ -57,7 +59,10 @@ fn replacement_survives_a_stop_at_every_step() {
     }
     let mut names = (0..).map(|number| format!("shop/{number}"));
     eventually("the mandate has followed", || {
-        cluster.client(&["key", "create", &names.next().unwrap()], b"").status.success()
+        cluster
+            .client(&["key", "create", &names.next().unwrap(), "--purpose=decrypt"], b"")
+            .status
+            .success()
     });
     cluster.kill(1);
     eventually("the new node's share serves", || cluster.decrypt(&ciphertext).stdout == b"kept");
@@ -67,7 +72,7 @@ fn replacement_survives_a_stop_at_every_step() {
 #[ignore = "long"]
 fn doctor_has_one_way_through_a_replacement() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "key create k --purpose decrypt --client client"));
     ok(&order(cluster, "mandate give shop/ --client client --quota 10"));
     ok(&order(cluster, "share schedule k --every 30d --times 9"));
     cluster.kill(3);
@@ -109,7 +114,7 @@ fn doctor_has_one_way_through_a_replacement() {
 #[ignore = "long"]
 fn two_lost_nodes_are_replaced_under_a_cooling_off() {
     let cluster = &mut Cluster::of(5).threshold(3).operators(3).start();
-    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "key create k --purpose decrypt --client client"));
     ok(&order(cluster, "cooling-off set 3s"));
     ends(start(cluster, ALICE, "freeze dealings node-4 --reason stolen"), 0, "hold it");
     let ciphertext = cluster.encrypt("k", b"kept");
@@ -138,10 +143,10 @@ fn two_lost_nodes_are_replaced_under_a_cooling_off() {
 #[ignore = "long"]
 fn replacement_can_give_up_a_lost_key() {
     let cluster = &mut Cluster::of(4).threshold(2).operators(3).start();
-    ok(&order(cluster, "key create k --client client"));
+    ok(&order(cluster, "key create k --purpose decrypt --client client"));
     let terms = "--threshold 2 --committee 3,4 --acknowledge-fragile --quick-deletion";
-    ok(&order(cluster, &format!("key create lost {terms}")));
-    ok(&order(cluster, &format!("key create partly {terms}")));
+    ok(&order(cluster, &format!("key create lost --purpose decrypt --client client {terms}")));
+    ok(&order(cluster, &format!("key create partly --purpose decrypt --client client {terms}")));
     ok(&order(cluster, "key rotate partly --committee 1,2,3 --acknowledge-fragile"));
     let ciphertext = cluster.encrypt("k", b"kept");
     cluster.kill(4);

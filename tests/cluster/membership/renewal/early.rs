@@ -86,8 +86,16 @@ fn roster_and_next_identity_never_part() {
 #[ignore = "long"]
 fn stranded_version_costs_consent_and_stays_open() {
     let cluster = &Cluster::of(5).threshold(2).start();
-    ok(&run(cluster, ALICE, "key create records --client client --hybrid --committee 1,2,3,5"));
-    ok(&run(cluster, ALICE, "key create plain --client client --committee 1,2,3,4"));
+    ok(&run(
+        cluster,
+        ALICE,
+        "key create records --purpose decrypt --client client --hybrid --committee 1,2,3,5",
+    ));
+    ok(&run(
+        cluster,
+        ALICE,
+        "key create plain --purpose decrypt --client client --committee 1,2,3,4",
+    ));
     let sealed = cluster.encrypt("records", b"payroll");
     ok(&run(cluster, ALICE, "cluster remove 5"));
     let renew = |node, options: &str| {

@@ -18,7 +18,7 @@ use serde_json::json;
 #[ignore = "long"]
 fn submitter_checks_again_after_the_wait() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).start();
-    ok(&order(&cluster, "key create k --client client"));
+    ok(&order(&cluster, "key create k --purpose decrypt --client client"));
     let ada = cluster.home("ada").display().to_string();
     let roster = cluster.home("client/roster.json").display().to_string();
     let ada =
@@ -65,7 +65,7 @@ fn submitter_checks_again_after_the_wait() {
 #[ignore = "long"]
 fn halt_binds_nodes_past_the_guards() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).start();
-    ok(&order(&cluster, "key create k --client client"));
+    ok(&order(&cluster, "key create k --purpose decrypt --client client"));
     cooled_off(&cluster);
     cluster.stop(1);
     copy(&cluster, "node-1", "snapshot");

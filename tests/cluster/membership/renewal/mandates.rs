@@ -24,7 +24,7 @@ fn approve_all(cluster: &Cluster, proposed: &Output) -> String {
 }
 
 fn creates(cluster: &Cluster, key: &str) -> bool {
-    run(cluster, "client", &format!("key create {key}")).status.success()
+    run(cluster, "client", &format!("key create {key} --purpose decrypt")).status.success()
 }
 
 /// A mandate begins a moment later at some nodes. A creation in between fails, and a coordinator then

@@ -13,7 +13,7 @@ use std::{process::Output, time::Duration};
 #[ignore = "long"]
 fn status_demands_re_encryption_before_renewals_stop() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
-    ok(&run(&cluster, ALICE, "key create vault --hybrid"));
+    ok(&run(&cluster, ALICE, "key create vault --purpose decrypt --client client --hybrid"));
     let sealed = cluster.encrypt("vault", b"payroll");
 
     // Three seats then have room for four rounds, and not for five.

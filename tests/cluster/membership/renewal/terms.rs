@@ -11,9 +11,17 @@ use std::process::Output;
 #[ignore = "long"]
 fn ordered_terms_outlast_renewal_and_drain() {
     let mut cluster = Cluster::of(5).threshold(2).start();
-    ok(&run(&cluster, ALICE, "key create loose --threshold 2 --allow-absent 1 --yes"));
+    ok(&run(
+        &cluster,
+        ALICE,
+        "key create loose --purpose decrypt --client client --threshold 2 --allow-absent 1 --yes",
+    ));
     cluster.key("k");
-    ok(&run(&cluster, ALICE, "key create apart --threshold 2 --committee 2,3,4,5"));
+    ok(&run(
+        &cluster,
+        ALICE,
+        "key create apart --purpose decrypt --client client --threshold 2 --committee 2,3,4,5",
+    ));
     cluster.kill(5);
     for key in ["k", "apart"] {
         let raised = submit(&cluster, &format!("share reshare {key} --threshold 3"), |_| {});
@@ -42,7 +50,11 @@ fn ordered_terms_outlast_renewal_and_drain() {
 #[ignore = "long"]
 fn every_reshare_keeps_what_it_does_not_state() {
     let mut cluster = Cluster::of(5).threshold(2).start();
-    ok(&run(&cluster, ALICE, "key create loose --threshold 3 --allow-absent 1 --yes"));
+    ok(&run(
+        &cluster,
+        ALICE,
+        "key create loose --purpose decrypt --client client --threshold 3 --allow-absent 1 --yes",
+    ));
     for line in ["refresh loose", "refresh --all", "repair 1", "schedule loose --every 30d"] {
         ok(&run(&cluster, ALICE, &format!("share {line}")));
         assert_eq!(terms(&cluster, "loose"), (3, 4), "{line}");
@@ -52,7 +64,11 @@ fn every_reshare_keeps_what_it_does_not_state() {
     ok(&run(&cluster, ALICE, "share refresh loose --allow-absent 0"));
     assert_eq!(terms(&cluster, "loose"), (2, 5));
 
-    ok(&run(&cluster, ALICE, "key create apart --threshold 2 --committee 1,2,3,4"));
+    ok(&run(
+        &cluster,
+        ALICE,
+        "key create apart --purpose decrypt --client client --threshold 2 --committee 1,2,3,4",
+    ));
     cluster.kill(5);
     for line in ["loose --threshold 3", "apart --committee 2,3,4,5"] {
         let stalled = submit(&cluster, &format!("share reshare {line}"), |_| {});

@@ -11,8 +11,8 @@ async fn openssl_and_webpki_accept_a_quorums_chain() {
         return;
     }
     let cluster = Cluster::of(5).threshold(3).start();
-    run(&cluster, "operator key create root --suite ecdsa-p256");
-    run(&cluster, "operator key create issuing --purpose sign");
+    run(&cluster, "operator key create root --suite ecdsa-p256 --client client");
+    run(&cluster, "operator key create issuing --purpose sign --client client");
     // Three signers may need longer to pair up on a busy machine than a command waits.
     let client = patient_client(&cluster);
     client.prepare_signing(&client.key("root").await.unwrap(), 1).await.unwrap();

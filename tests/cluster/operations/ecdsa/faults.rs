@@ -15,7 +15,7 @@ async fn signing_survives_reshares_restarts_and_dead_nodes() {
     let mut cluster = Cluster::of(4).threshold(2).start();
     run(
         &cluster,
-        "operator key create wallet --suite ecdsa-secp256k1 --committee 1,2,3 --yes
+        "operator key create wallet --suite ecdsa-secp256k1 --client client --committee 1,2,3 --yes
         operator key grant wallet --client client --operations sign,sign-digest",
     );
     let client = patient_client(&cluster);
@@ -57,7 +57,7 @@ async fn signing_survives_reshares_restarts_and_dead_nodes() {
 #[ignore = "ci"]
 fn lying_signer_is_left_out_and_named() {
     let mut cluster = Cluster::of(3).threshold(2).start();
-    run(&cluster, "operator key create wallet --suite ecdsa-secp256k1");
+    run(&cluster, "operator key create wallet --suite ecdsa-secp256k1 --client client");
     cluster.kill(2);
     cluster.start_node_as(2, Command::new(env!("CARGO_BIN_EXE_quorate-node-liar")));
     cluster.wait_until_serving();

@@ -17,10 +17,10 @@ fn signers_pair_unasked_and_sign_without_presignatures() {
     };
     let pairs = || metric(metrics, "node_signer_pairs");
     restart(&mut cluster);
-    run(&cluster, "operator key create plain --purpose sign");
+    run(&cluster, "operator key create plain --purpose sign --client client");
     assert_eq!(pairs(), Some(0));
     // Each of these has the node drop its pairs.
-    for order in ["key create root --suite ecdsa-p256", "share refresh root"] {
+    for order in ["key create root --suite ecdsa-p256 --client client", "share refresh root"] {
         run(&cluster, &format!("operator {order}"));
         eventually(order, || pairs() == Some(2));
     }

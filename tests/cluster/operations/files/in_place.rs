@@ -188,7 +188,7 @@ pub(super) fn failed_commands_leave_their_input(cluster: &Cluster) {
     let lines = |field: &str| format!("{{\"{field}\":\"YQ==\"}}\n{{\"{field}\":\"?\"}}\n");
     let (inputs, messages) = (lines("input"), lines("message"));
     let card = ok(&folder.run("q client keygen --dir new --name new >/dev/null; cat new/*.card"));
-    let import = "op key import i --purpose sign --yes --order-out f --from";
+    let import = "op key import i --purpose sign --client client --yes --order-out f --from";
     let wrapped = ok(&folder.run("q datakey --key demo --context a=b --count 2 --wrapped-only"));
     let one_fails = wrapped.clone() + &ok(&folder.run("q datakey --key demo --wrapped-only"));
     let relay = "q decrypt --jsonl f | q encrypt --key demo --jsonl --out f";

@@ -34,9 +34,9 @@ fn orders_read(cluster: &Cluster, file: &str) -> usize {
 fn plan_reads_no_superseded_order_and_sees_a_fork_among_them() {
     let cluster = &mut Cluster::of(4).threshold(2).start();
     for line in [
-        "key create plain --client client",
+        "key create plain --purpose decrypt --client client",
         "key rotate plain",
-        "key create rotating --client client",
+        "key create rotating --purpose decrypt --client client",
         "key schedule-rotation rotating --every 30d",
         "share reshare plain --threshold 3 --yes",
     ] {

@@ -9,7 +9,7 @@ const CLIENTS: u8 = 200;
 const ROUNDS: usize = 9;
 /// `#` stands for two digits that differ in each call.
 const COMMANDS: [&str; 6] = [
-    "key create new-#",
+    "key create new-# --purpose decrypt --client client",
     "key grant k00000# --client app-0#",
     "key rotate new-#",
     "group add web app-1#",
