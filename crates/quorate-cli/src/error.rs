@@ -26,7 +26,7 @@ pub mod code {
     pub const NOT_FOUND: u8 = 7;
     /// The order is announced, and waits for its cooling-off.
     pub const WAITING: u8 = 8;
-    /// With `--strict`: the order is proposed or in a file, or needs another step by people.
+    /// The order is proposed or in a file, or needs another step by people.
     pub const PENDING: u8 = 9;
     /// The reader closed the output early, as `head` does. Shells report the same code for SIGPIPE.
     /// No message is printed.
@@ -158,7 +158,7 @@ static CODES: [Row; 10] = [
     (code::ATTENTION, "attention", "something needs attention (with --check)", &codes::ATTENTION),
     (code::NOT_FOUND, "failed", "not found (audit find)", &codes::NOT_FOUND),
     (code::WAITING, "waiting", "waits for its cooling-off", &codes::WAITING),
-    (code::PENDING, "pending", "not in effect yet (with --strict)", &codes::PENDING),
+    (code::PENDING, "pending", "not in effect yet", &codes::PENDING),
     (code::UNREAD, "failed", "the output was closed", &codes::IO),
 ];
 

@@ -22,14 +22,15 @@ pub(crate) struct Legal {
 }
 
 impl Legal {
-    /// Warns that no node will log the process, since encryption to a public key asks none.
-    pub(crate) fn warn_if_unlogged(&self, key: &Key) {
+    /// Refuses a process that no node would log, since encryption to a public key asks none.
+    pub(crate) fn check_logged(&self, key: &Key) -> Result<(), Failure> {
         if self.legal_authority.is_some() && key.public().purpose == Purpose::Decrypt {
             let name = key.name();
-            eprintln!(
-                "warning: --legal-authority has no effect: encrypting to {name} asks no node"
-            );
+            return Err(Failure::usage(format!(
+                "--legal-authority has no effect: encrypting to {name} asks no node"
+            )));
         }
+        Ok(())
     }
 
     /// Makes a client state the process, if there is one.

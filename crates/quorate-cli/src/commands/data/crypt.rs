@@ -104,7 +104,7 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
              key with --purpose wrap"
         )));
     }
-    legal.warn_if_unlogged(&facts.key);
+    legal.check_logged(&facts.key)?;
     if options.is_stated() || facts.key.scheme().is_rsa_oaep() {
         oaep::require_key(&facts.key)?;
         if !args.context.is_empty() {

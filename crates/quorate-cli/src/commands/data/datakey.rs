@@ -66,7 +66,7 @@ pub(crate) async fn run(cx: &Context, args: &DataKey) -> Result<(), Failure> {
         return for_lines(&client, args, &context, content).await;
     };
     let facts = client.key_facts(name).await?;
-    args.legal.warn_if_unlogged(&facts.key);
+    args.legal.check_logged(&facts.key)?;
     let key = check_before_sealing(&client, facts, &context).await?;
     let mut output = Destination::open(args.out.as_deref(), content)?;
     let mut left = args.count;
@@ -96,7 +96,7 @@ async fn for_lines(
         Some(name) => Some(check_for_lines(client, client.key_facts(name).await?).await?),
         None => None,
     };
-    key.iter().for_each(|sealing| args.legal.warn_if_unlogged(&sealing.key));
+    key.iter().try_for_each(|sealing| args.legal.check_logged(&sealing.key))?;
     let (mut records, input) = (Records::new(client, key), Input::open(path, out)?);
     let output = input.output(content)?;
     let work = async |_, lines: Vec<Settings>| {
