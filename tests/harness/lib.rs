@@ -27,7 +27,9 @@ pub use admission::wait_for_room;
 pub use docker::base_image;
 pub use machines::Machines;
 pub use network::{CENTRE, Cut, Network};
-pub use output::{json, ok, stderr};
+pub use output::{
+    exited, json, left_pending, left_pending_json, left_unproven, left_waiting, ok, stderr,
+};
 pub use plan::Plan;
 pub use ports::{reserve, reserve_configured, reserved_address};
 pub use rounds::{Defect, Tap};
