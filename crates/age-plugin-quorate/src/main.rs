@@ -27,7 +27,7 @@ struct Arguments {
     #[arg(long, value_name = "NAME", group = "task")]
     recipient: Option<String>,
     /// The home of a client or an operator, for --recipient [default: QUORATE_HOME]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["age_plugin", "inspect"])]
     home: Option<PathBuf>,
     /// Verify a recipient's certificate offline, and print its cluster, key and version
     #[arg(long, value_name = "RECIPIENT", group = "task")]
@@ -43,9 +43,6 @@ enum StateMachine {
 fn main() -> ExitCode {
     quorate_host::version::set_commit(quorate_commit::commit!());
     let arguments = Arguments::parse();
-    if arguments.home.is_some() && arguments.recipient.is_none() {
-        eprintln!("warning: --home has no effect without --recipient");
-    }
     // A worker thread keeps connections alive while the main thread waits for age.
     let result = match Builder::new_multi_thread().worker_threads(1).enable_all().build() {
         Ok(runtime) => runtime.block_on(run(arguments)),

@@ -40,13 +40,17 @@ pub async fn join(
     };
     new_home::become_owner(home, "quorate-coordinator")?;
     println!("This machine is {}.", invitation.guest);
-    let listen = listen.unwrap_or_else(|| everywhere(endpoint.as_str(), endpoint.port()));
-    let options = Init { name: name.clone(), endpoint: endpoint.clone(), listen };
+    let address = listen.unwrap_or_else(|| everywhere(endpoint.as_str(), endpoint.port()));
+    let options = Init { name: name.clone(), endpoint: endpoint.clone(), listen: address };
     new_home::create(home, &["tls.key", FILE, CARD], || init(home, &options))??;
     let (config, host) = (Config::read(home)?, invitation.host);
     let card: CoordinatorCard = armor::read(Title::COORDINATOR, &read(&home.join(CARD))?)?;
     if (&card.entry.name, &card.entry.endpoint) != (&name, &endpoint) {
         return Err(format!("{} is the home of another coordinator", home.display()).into());
+    }
+    if listen.is_some_and(|listen| listen != config.listen) {
+        let (home, kept) = (home.display(), config.listen);
+        return Err(format!("--listen has no effect: {home} exists, and listens on {kept}").into());
     }
     let enrolment = Enrolment::open(&invitation, home, config.roster.clone())?;
     let (mut relay, mut entrance) = (None, invitation.clone());

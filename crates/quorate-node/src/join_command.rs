@@ -76,6 +76,7 @@ pub(super) fn run(args: &JoinArgs) -> Result<ExitCode, Failure> {
     for folder in [&args.home].into_iter().chain(&args.archive) {
         new_home::become_owner(folder, "quorate-node").map_err(Failure::config)?;
     }
+    args.check_effect(invitation.occasion)?;
     println!("This machine is {}.", invitation.guest);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(Failure::config)?.block_on(async {
@@ -168,6 +169,27 @@ async fn renew(home: &Path, invitation: &Invitation, room: &mut Room) -> Result<
 }
 
 impl JoinArgs {
+    /// Refuses an option that has no effect on this occasion, or on a home that stays as it is.
+    fn check_effect(&self, occasion: Occasion) -> Result<(), Failure> {
+        let refuse = |text: &str| Err(Failure(text.into(), crate::USAGE));
+        let has_joined = self.home.join(quorate_node::enrol::PIN).exists();
+        match occasion {
+            Occasion::Recovery => Ok(()),
+            _ if !self.from.is_empty() => refuse("--from has no effect: this is no recovery"),
+            Occasion::Renewal if self.archive.is_some() => {
+                refuse("--archive has no effect: an identity rotation keeps archive.toml")
+            }
+            // Such a home is refused later, with a better remedy.
+            Occasion::Founding | Occasion::Replacement if has_joined => Ok(()),
+            _ => crate::recovery_commands::check_kept(
+                &self.home,
+                self.listen,
+                self.metrics_listen,
+                self.kek()?.as_ref(),
+            ),
+        }
+    }
+
     /// Returns the source of the key that an option names.
     fn kek(&self) -> Result<Option<KekSource>, Failure> {
         // A missing key file would be made, so a mistyped path must fail here.

@@ -124,6 +124,9 @@ pub(crate) fn run(command: Command) -> Result<ExitCode, Failure> {
 
 fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
     let new = args.home.clone().map(|home| new_home(home, args)).transpose()?;
+    if let Some(new) = &new {
+        check_kept(&new.home, new.listen, new.metrics_listen, new.kek.as_ref())?;
+    }
     let offer = recovery::prepare(new.as_ref(), &args.from, &args.out).map_err(failure)?;
     if let Some(node) = &offer.node {
         println!("new {}", describe(node));
@@ -148,6 +151,28 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
         println!("code {code}: tell it to every operator yourself, not through the one who plans");
     }
     Ok(())
+}
+
+/// Refuses settings that differ from those of an existing home, which a command leaves as it is.
+pub(crate) fn check_kept(
+    home: &std::path::Path,
+    listen: Option<SocketAddr>,
+    metrics: Option<SocketAddr>,
+    kek: Option<&KekSource>,
+) -> Result<(), Failure> {
+    let Ok(config) = Config::load(home) else { return Ok(()) };
+    let options = [
+        ("--listen", listen.is_some_and(|address| address != config.listen)),
+        ("--metrics-listen", metrics.is_some_and(|address| Some(address) != config.metrics_listen)),
+        ("the option for the key-encryption key", kek.is_some_and(|kek| *kek != config.kek)),
+    ];
+    let Some((option, _)) = options.into_iter().find(|(_, differs)| *differs) else {
+        return Ok(());
+    };
+    let home = home.display();
+    let text =
+        format!("{option} has no effect: {home} exists, and its node.toml has another value");
+    Err(Failure(text.into(), crate::USAGE))
 }
 
 fn new_home(home: PathBuf, args: &PrepareArgs) -> Result<NewHome, Failure> {

@@ -331,5 +331,22 @@ fn identity(
             card.entry.plain_name()
         )));
     }
+    // An earlier run may have made the identity without the protection that this one asks for.
+    let unprotected = |option: &str| {
+        let dir = dir.display();
+        Failure::usage(format!(
+            "{option} has no effect: {dir} has an identity without it; name another --home"
+        ))
+    };
+    if passphrase
+        && !quorate_types::keyfile::is_sealed(&text_file::read(&dir.join(keygen::IDENTITY))?)
+    {
+        return Err(unprotected("--passphrase"));
+    }
+    if let Some(file) = &new.ssh_key
+        && card.entry.ssh_key() != Some(keygen::read_ssh_key(file)?)
+    {
+        return Err(unprotected("--ssh-key"));
+    }
     Ok((keygen::own_key(dir, Role::Operator)?, card.to_bytes()))
 }

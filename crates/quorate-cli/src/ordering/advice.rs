@@ -219,14 +219,6 @@ pub(super) fn tell(notice: &Notice) {
              schedule-deletion {key}"
         ),
         Notice::GrantLeftOut(..) => eprintln!("{notice}; --grant-days renews it"),
-        Notice::GrantsCoverVersions(key) => eprintln!(
-            "warning: --client has no effect: {notice}. Change them with `quorate key grant {key}` \
-             and `key ungrant`"
-        ),
-        Notice::GrantStaysExpired(..) => eprintln!(
-            "warning: {notice}; to renew it, add --days N, or grant again without conditions and \
-             limits"
-        ),
         Notice::AccessLost { client, key, .. } => eprintln!(
             "warning: {notice}; to let it use all: quorate key grant {key} --client {client}"
         ),

@@ -1,15 +1,28 @@
-//! Warnings about options that a command ignores. They are not errors, because existing scripts may
-//! pass such options.
+//! Finds the options that have no effect in a command line.
+//!
+//! A command's own option is then a usage error: the command would do something else than it was told.
+//! A global option only gets a warning, since aliases and wrappers pass those to every command.
 
 use crate::{
     commands::sign::SignFormat,
     lab::{bench::Workload, dev::DEV_HOME},
 };
 use clap::{ArgMatches, parser::ValueSource};
+use quorate_client::Home;
+use quorate_records::Location;
 use std::path::{Path, PathBuf};
 
-/// Returns a warning for each option that has no effect in this command line.
-pub(super) fn ineffective(matches: &ArgMatches) -> Vec<String> {
+/// Describes each of the command's own options that has no effect.
+pub(super) fn own_options(matches: &ArgMatches) -> Vec<String> {
+    find(OWN_RULES, matches)
+}
+
+/// Describes each global option that has no effect.
+pub(super) fn global_options(matches: &ArgMatches) -> Vec<String> {
+    find(GLOBAL_RULES, matches)
+}
+
+fn find(rules: &[Rule], matches: &ArgMatches) -> Vec<String> {
     // clap copies global options down, so the innermost matches contain every option.
     let mut path = Vec::new();
     let mut inner = matches;
@@ -18,7 +31,7 @@ pub(super) fn ineffective(matches: &ArgMatches) -> Vec<String> {
         inner = matches;
     }
     let command = Stated { path: path.join(" "), matches: inner };
-    let rules = RULES.iter().filter(|rule| rule.commands.contains(&command.path.as_str()));
+    let rules = rules.iter().filter(|rule| rule.commands.contains(&command.path.as_str()));
     let found = rules.filter(|rule| (rule.applies)(&command)).flat_map(|rule| {
         let stated = rule.options.iter().filter(|option| command.has(option));
         stated.map(|option| format!("--{} has no effect: {}", option.replace('_', "-"), rule.why))
@@ -45,6 +58,16 @@ impl Stated<'_> {
     fn measures(&self, workloads: &[Workload]) -> bool {
         self.value("workload").is_some_and(|workload| workloads.contains(workload))
     }
+
+    /// Returns whether `dev` will start an existing cluster, which has another value than `option`.
+    fn contradicts_layout(&self, option: &str, laid_out: fn(&Home) -> Option<u16>) -> bool {
+        let root = self.value("home").map_or(Path::new(DEV_HOME), PathBuf::as_path);
+        if self.has("temporary") || !root.join("coordinator").exists() {
+            return false;
+        }
+        let operator = Home::open(root.join("operator-1"));
+        operator.ok().and_then(|home| laid_out(&home)).as_ref() != self.value(option)
+    }
 }
 
 /// Options that some commands ignore, always or in a combination.
@@ -56,8 +79,9 @@ struct Rule {
 }
 
 const ALWAYS: fn(&Stated<'_>) -> bool = |_| true;
+const LAID_OUT: &str = "the cluster of this home was laid out before; name another --home";
 
-const RULES: &[Rule] = &[
+const GLOBAL_RULES: &[Rule] = &[
     Rule {
         commands: &[
             "demo",
@@ -170,12 +194,6 @@ const RULES: &[Rule] = &[
         why: "the key is printed in the form that you named",
     },
     Rule {
-        commands: &["share schedule"],
-        options: &["end_schedule"],
-        applies: ALWAYS,
-        why: "this command sets a schedule; `share refresh --end-schedule` ends one",
-    },
-    Rule {
         commands: &["drill restore"],
         options: &["direct", "node"],
         applies: ALWAYS,
@@ -192,6 +210,15 @@ const RULES: &[Rule] = &[
         options: &["output"],
         applies: ALWAYS,
         why: "the page is text",
+    },
+];
+
+const OWN_RULES: &[Rule] = &[
+    Rule {
+        commands: &["share schedule"],
+        options: &["end_schedule"],
+        applies: ALWAYS,
+        why: "this command sets a schedule; `share refresh --end-schedule` ends one",
     },
     Rule {
         commands: &["sign"],
@@ -236,6 +263,24 @@ const RULES: &[Rule] = &[
         why: "no nodes are chosen",
     },
     Rule {
+        commands: &["key import"],
+        options: &["hybrid", "reuse_lost_name"],
+        applies: |line| line.has("signed"),
+        why: "the order states the key's terms",
+    },
+    Rule {
+        commands: &["cluster init"],
+        options: &["operator_name", "client_name"],
+        applies: |line| line.has("operator"),
+        why: "with --operator no home is created",
+    },
+    Rule {
+        commands: &["ca root", "ca issue", "ca list", "ca revoke", "ca crl"],
+        options: &["store_key"],
+        applies: |line| line.value("records").is_none_or(|at: &Location| at.path().is_some()),
+        why: "it guards a database, and the records are in a directory",
+    },
+    Rule {
         commands: &["key export"],
         options: &["danger_no_cooling_off"],
         applies: |line| line.has("close"),
@@ -243,12 +288,18 @@ const RULES: &[Rule] = &[
     },
     Rule {
         commands: &["dev"],
-        options: &["nodes", "threshold"],
+        options: &["nodes"],
         applies: |line| {
-            let home = line.value("home").map_or(Path::new(DEV_HOME), PathBuf::as_path);
-            !line.has("temporary") && home.join("coordinator").exists()
+            let nodes = |home: &Home| u16::try_from(home.cluster().roster().nodes.len()).ok();
+            line.contradicts_layout("nodes", nodes)
         },
-        why: "the cluster of this home was laid out before; name another --home",
+        why: LAID_OUT,
+    },
+    Rule {
+        commands: &["dev"],
+        options: &["threshold"],
+        applies: |line| line.contradicts_layout("threshold", |home| home.config().threshold),
+        why: LAID_OUT,
     },
     Rule {
         commands: &["bench"],
@@ -282,20 +333,21 @@ const RULES: &[Rule] = &[
 mod tests {
     use super::*;
     use crate::program::cli::Cli;
-    use clap::CommandFactory;
+    use clap::{Arg, CommandFactory};
 
     #[test]
     fn rules_are_about_options_of_their_commands() {
         let mut tree = Cli::command();
         tree.build();
-        for rule in RULES {
+        let global = GLOBAL_RULES.iter().map(|rule| (rule, true));
+        for (rule, is_global) in global.chain(OWN_RULES.iter().map(|rule| (rule, false))) {
             for path in rule.commands {
                 let command = path.split(' ').fold(&tree, |command, name| {
                     command.find_subcommand(name).unwrap_or_else(|| panic!("{path}"))
                 });
                 for option in rule.options {
-                    let known = command.get_arguments().any(|arg| arg.get_id() == option);
-                    assert!(known, "{path} --{option}");
+                    let known = command.get_arguments().find(|arg| arg.get_id() == option);
+                    assert_eq!(known.map(Arg::is_global_set), Some(is_global), "{path} --{option}");
                 }
             }
         }

@@ -1,9 +1,8 @@
-//! Parses a command line, resolves node names to indices, and finds ignored options.
+//! Parses a command line, resolves node names to indices, and finds options without effect.
 
 use super::{
     cli::{self, Cli},
-    elsewhere, examples, familiar, help,
-    ineffective::ineffective,
+    elsewhere, examples, familiar, help, ineffective,
     overwrites::Files,
 };
 use crate::{
@@ -36,7 +35,7 @@ const NODES: [&str; 2] = ["NODE", "NODES"];
 pub(crate) struct CommandLine {
     /// The command and its options.
     pub(crate) cli: Cli,
-    /// A warning for each option that has no effect.
+    /// A warning for each global option that has no effect.
     pub(crate) ineffective: Vec<String>,
     /// The files that it reads and writes.
     pub(super) files: Files,
@@ -96,7 +95,11 @@ pub(super) fn parse(
     if let Some(text) = suite_conflict(&matches) {
         return Err(command.error(ErrorKind::ArgumentConflict, text));
     }
-    let ineffective = ineffective(&matches);
+    let refused = ineffective::own_options(&matches);
+    if !refused.is_empty() {
+        return Err(Error::raw(ErrorKind::ArgumentConflict, refused.join("\n") + "\n"));
+    }
+    let ineffective = ineffective::global_options(&matches);
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     if stated_purpose(&matches) == Some(Purpose::Decrypt) {
         match &mut cli.command {

@@ -17,7 +17,7 @@ pub struct NewGrant {
     /// The groups that get it.
     pub groups: Vec<String>,
     /// The end of the grant. Without one, a running grant keeps its end. An expired one gets no end,
-    /// unless conditions or limits are stated, which may be meant to restrict it.
+    /// unless conditions or limits are stated: they may be meant to restrict it, so that needs an end.
     pub until: Option<Millis>,
     /// The only operations that the grant allows.
     pub operations: Vec<Operation>,
@@ -26,7 +26,7 @@ pub struct NewGrant {
     /// The claims that a request must state, each name once.
     pub claims: Vec<RequiredClaim>,
     /// Further callers: an existing grant accepts these values beside its own, and nobody loses
-    /// anything. A new grant requires them.
+    /// anything. It must have claims of these names. A new grant requires them.
     pub added_claims: Vec<RequiredClaim>,
     /// The most uses in a minute and in a day.
     pub limits: Limits,
@@ -58,7 +58,8 @@ impl NewGrant {
     /// Returns the next grant of a client or group. Not a stable interface.
     ///
     /// # Errors
-    /// [`AdminError::Invalid`] if a claim would accept too many values.
+    /// [`AdminError::Invalid`] if a claim would accept too many values, if an added claim would change
+    /// nothing, or if the grant would stay expired.
     #[doc(hidden)]
     pub fn next_grant(
         &self,
@@ -72,10 +73,24 @@ impl NewGrant {
         for added in &self.added_claims {
             match grant.claims.iter_mut().find(|own| own.name() == added.name()) {
                 Some(own) => *own = either(own, added)?,
-                // The grant accepts this caller already, and a new condition would shut others out.
-                None if known.is_some() => {}
+                // The name may be mistyped, and a new condition would shut other callers out.
+                None if known.is_some() => {
+                    return Err(AdminError::Invalid(format!(
+                        "adding the claim {} has no effect: the grant of {} requires no claim of \
+                         that name; see quorate key access {}",
+                        added.name(),
+                        grant.to,
+                        access.name
+                    )));
+                }
                 None => grant.claims.push(added.clone()),
             }
+        }
+        if let Some(end) = grant.until.filter(|end| *end < now && self.until.is_none()) {
+            return Err(AdminError::Invalid(format!(
+                "the grant of {} expired {end}, so new conditions have no effect: state a new end too",
+                grant.to
+            )));
         }
         grant.claims.sort();
         Ok(grant)
@@ -231,11 +246,7 @@ impl Admin<'_> {
     ) -> Result<(), AdminError> {
         let now = self.now();
         for to in grantees {
-            let after = grant.next_grant(access, to, now)?;
-            if let Some(end) = after.until.filter(|end| *end < now && grant.until.is_none()) {
-                self.notice(Notice::GrantStaysExpired(after.to.clone(), end));
-            }
-            access.put(after);
+            access.put(grant.next_grant(access, to, now)?);
         }
         Ok(())
     }
@@ -329,7 +340,7 @@ mod tests {
         };
         assert_eq!(after(Some(users(&["ada"]))), Some(users(&["ada", "bob"])));
         assert_eq!(after(Some(users(&[]))), Some(users(&[])));
-        assert_eq!(after(Some(Vec::new())), Some(Vec::new()));
+        assert_eq!(after(Some(Vec::new())), None, "the grant has no such claim");
         assert_eq!(after(None), Some(users(&["bob"])));
         let full: Vec<String> = (0..32).map(|n| n.to_string()).collect();
         assert_eq!(after(Some(users(&full.iter().map(String::as_str).collect::<Vec<_>>()))), None);
@@ -343,6 +354,10 @@ mod tests {
         let narrow = NewGrant { operations: vec![Operation::Sign], ..NewGrant::default() };
         assert_eq!(narrow.renew(before.clone(), Millis(2000)).until, before.until);
         assert_eq!(plain.renew(before.clone(), Millis(2000)).until, None);
+        let name = KeyName::new("k").unwrap();
+        let access = SetAccess { name, revision: 1, grants: vec![before.clone()] };
+        let expired = narrow.next_grant(&access, before.to.clone(), Millis(2000));
+        assert!(matches!(expired, Err(AdminError::Invalid(_))), "it would grant nothing");
         assert_eq!(plain.renew(before.clone(), Millis(500)).until, before.until);
     }
 }

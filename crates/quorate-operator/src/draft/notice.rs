@@ -1,6 +1,6 @@
 //! Facts that an operator should learn, and that do not end a call.
 
-use quorate_types::{Grantee, Hash, KeyName, KeyVersion, Millis, NodeIndex, PartyName};
+use quorate_types::{Hash, KeyName, KeyVersion, Millis, NodeIndex, PartyName};
 use std::fmt;
 
 /// A choice that a draft has made, or a consequence that its options do not show.
@@ -21,10 +21,6 @@ pub enum Notice {
     VersionUnreachable(KeyName, KeyVersion),
     /// A new version omits this client's grant, which ended at this time.
     GrantLeftOut(PartyName, Millis),
-    /// The clients that are named for a new version get nothing by that, since the key has an access order.
-    GrantsCoverVersions(KeyName),
-    /// A grant gets new conditions, and keeps this end in the past.
-    GrantStaysExpired(Grantee, Millis),
     /// A key's first access order covers all versions, and omits a client that had only an older one.
     AccessLost {
         /// The client that loses its access.
@@ -121,12 +117,6 @@ impl fmt::Display for Notice {
             }
             Self::GrantLeftOut(client, end) => {
                 write!(f, "the grant of {client} ended {end}: it is left out")
-            }
-            Self::GrantsCoverVersions(key) => {
-                write!(f, "{key} has the same grants for all versions")
-            }
-            Self::GrantStaysExpired(to, end) => {
-                write!(f, "the grant of {to} expired {end} and stays expired")
             }
             Self::AccessLost { client, key, version } => write!(
                 f,

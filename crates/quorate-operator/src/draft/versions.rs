@@ -41,7 +41,8 @@ pub struct NewVersion {
     /// The names of the clients that may use the version; empty to keep the valid grants. Once
     /// [`Admin::grant`] has been used for the key, its grants cover all versions, and this must be empty.
     pub clients: Vec<String>,
-    /// The days for which they may; `None` to keep the ends, or for named clients no end.
+    /// The days for which they may; `None` to keep the ends, or for named clients no end. It must be
+    /// `None` where `clients` must be empty.
     pub grant_days: Option<u64>,
     /// Whether [`Admin::rotate_key`] skips an unfinished version, instead of trying it again.
     pub past_failed: bool,
@@ -245,10 +246,14 @@ impl Admin<'_> {
         newest: &Key,
         new: &NewVersion,
     ) -> Result<Vec<Grant>, AdminError> {
+        if current.order.is_some() && (!new.clients.is_empty() || new.grant_days.is_some()) {
+            let name = newest.name();
+            return Err(AdminError::Invalid(format!(
+                "naming clients or days for a version has no effect: {name} has the same grants for \
+                 all versions. Omit them, and use `quorate key grant {name}` and `key ungrant`"
+            )));
+        }
         if !new.clients.is_empty() {
-            if current.order.is_some() {
-                self.notice(Notice::GrantsCoverVersions(newest.name().clone()));
-            }
             let known = active(clients);
             let named = Clients::Named(new.clients.clone());
             return grants(&known, &named, end_of_grants(new.grant_days, self.now()));

@@ -28,24 +28,18 @@ pub(super) fn required_claims(options: &[String]) -> Result<Vec<RequiredClaim>, 
     claims.collect::<Result<_, _>>().map_err(|error| Failure::usage(format!("--claim: {error}")))
 }
 
-/// Warns of each added claim whose name may be mistyped.
+/// Warns of each added claim of a new grant whose name may be mistyped.
 pub(super) fn warn_of_names(access: &SetAccess, grantees: &[Grantee], added: &[RequiredClaim]) {
-    for to in grantees {
-        let known = access.grants.iter().find(|grant| grant.to.matches(to));
+    let is_new = |to: &&Grantee| !access.grants.iter().any(|grant| grant.to.matches(to));
+    for to in grantees.iter().filter(is_new) {
         for name in added.iter().map(RequiredClaim::name) {
             let has_it = |grant: &KeyGrant| grant.claims.iter().any(|own| own.name() == name);
-            match known {
-                Some(grant) if !has_it(grant) => eprintln!(
-                    "warning: --add-claim {name} has no effect: the grant of {to} requires no claim \
-                     of that name; see quorate key access {}",
-                    access.name
-                ),
-                None if !access.grants.iter().any(has_it) => eprintln!(
+            if !access.grants.iter().any(has_it) {
+                eprintln!(
                     "warning: the new grant of {to} admits only callers with the claim {name}, \
                      which no other grant of {} names: check its spelling",
                     access.name
-                ),
-                _ => {}
+                );
             }
         }
     }

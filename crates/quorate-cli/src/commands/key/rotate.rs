@@ -60,7 +60,7 @@ pub(crate) struct NewVersion {
     pub(crate) committee: Vec<u16>,
     #[command(flatten)]
     pub(crate) allow_absent: VersionAbsences,
-    /// Grant the version to this client (repeat; default: as the newest). Ignored once `key grant`
+    /// Grant the version to this client (repeat; default: as the newest). Refused once `key grant`
     /// was used, whose grants cover all versions
     #[arg(long, value_name = "NAME")]
     pub(crate) client: Vec<String>,
