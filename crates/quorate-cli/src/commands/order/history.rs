@@ -48,9 +48,6 @@ pub(crate) struct OrderList {
     /// List all orders on a terminal too
     #[arg(long, conflicts_with = "last")]
     pub(crate) all: bool,
-    /// In JSON too, list freezes, rules, mandates, vetoes, backup orders, rosters and what waits
-    #[arg(long)]
-    pub(crate) all_kinds: bool,
     /// Also read the logs in this archive, old disk or directory of such (repeat); no cluster needs
     /// to run
     #[arg(long, value_name = "DIR")]
@@ -64,8 +61,6 @@ pub(crate) struct OrderList {
 pub(crate) async fn list(cx: &Context, args: &OrderList) -> Result<ListReport, Failure> {
     let operator = cx.operator()?;
     let is_text = matches!(cx.output, Output::Text);
-    // Copies of logs have only the other kinds.
-    let all_kinds = args.all_kinds || !args.from.is_empty();
     // Scripts search the list for old orders, so only a terminal gets a part unasked.
     let is_capped = !args.all
         && args.last.is_none()
@@ -74,7 +69,7 @@ pub(crate) async fn list(cx: &Context, args: &OrderList) -> Result<ListReport, F
         && std::io::stdout().is_terminal();
     let mut filter = HistoryFilter::default();
     filter.topics = Some(topics(&operator, args).await?);
-    filter.kinds = if is_text || all_kinds { Kinds::All } else { Kinds::Orders };
+    filter.kinds = Kinds::All;
     filter.since = args.since;
     args.since.iter().for_each(|since| tell(period(Some(*since), None)));
     filter.copies = copies::open(operator.client(), &args.from).await?;
@@ -94,27 +89,22 @@ pub(crate) async fn list(cx: &Context, args: &OrderList) -> Result<ListReport, F
         !history.uncovered.is_empty() && history.decisions.iter().all(|d| d.held().is_none());
     let unknown = "no freeze, veto or rule was found, but the uncovered periods may have had some";
     let unknown = is_open.then(|| Failure::with_code(code::ATTENTION, unknown));
-    let entries = entries(&operator, &history).await?.into_iter().zip(&history.decisions);
     Ok(ListReport(
-        entries.map(|(entry, of)| (entry, all_kinds || of.order().is_some())).collect(),
+        entries(&operator, &history).await?,
         copies::check(filter.copies.as_deref()).err().or(unknown),
     ))
 }
 
-/// Each entry with whether JSON has it, and the failure for an altered or missing copy of a log.
-pub(crate) struct ListReport(Vec<(Entry, bool)>, Option<Failure>);
+/// The entries, and the failure for an altered or missing copy of a log.
+pub(crate) struct ListReport(Vec<Entry>, Option<Failure>);
 
 impl Render for ListReport {
     fn text(&self) -> String {
-        self.0.iter().map(|(entry, _)| entry.line.as_str()).collect::<Vec<_>>().join("\n")
+        self.0.iter().map(|entry| entry.line.as_str()).collect::<Vec<_>>().join("\n")
     }
 
     fn json(&self) -> Value {
-        self.0
-            .iter()
-            .filter(|(_, is_listed)| *is_listed)
-            .map(|(entry, _)| entry.json.clone())
-            .collect()
+        self.0.iter().map(|entry| entry.json.clone()).collect()
     }
 
     fn ends(&self) -> Option<Failure> {
