@@ -103,7 +103,8 @@ def _vectors(home: Path, ikms: dict[bytes, bytes], drawn: Drawn) -> dict[str, An
     fake.write_home()
     moved = fake.move("demo", "decrypt", fragile=True)
     recorder = Recorder(fake)
-    client = Client(Home(home), links=[recorder], clock=lambda: NOW / 1000)
+    with patch.dict("os.environ", QUORATE_ENGINE="pure"):
+        client = Client(Home(home), links=[recorder], clock=lambda: NOW / 1000)
     context, text, data = {"app": "crm", "row": "17"}, b"hello world", b"alice@example.org"
     ciphertext = client.encrypt("demo", text, context)
     assert client.decrypt(ciphertext, context) == text

@@ -35,7 +35,7 @@ def fake(tmp_path: Path) -> FakeCluster:
     return FakeCluster(tmp_path / "home", n=3, t=2)
 
 
-def test_missing_extension_falls_back_unless_forced(fake: FakeCluster) -> None:
+def test_missing_extension_is_an_error(fake: FakeCluster) -> None:
     program = "import sys; sys.modules['quorate._native'] = None; import quorate as q; "
     program += "print(q.Client.open(sys.argv[1]).engine)"
 
@@ -44,8 +44,15 @@ def test_missing_extension_falls_back_unless_forced(fake: FakeCluster) -> None:
         command = [sys.executable, "-c", program, str(fake.home)]
         return subprocess.run(command, env=environment, capture_output=True, text=True)
 
-    assert run("").stdout == "pure\n"
-    assert "EngineError: QUORATE_ENGINE=native, but the extension does not load" in run("native").stderr
+    assert run("pure").stdout == "pure\n"
+    for wanted in ("", "native"):
+        assert "EngineError: the extension does not load" in run(wanted).stderr
+
+
+def test_pure_engine_ignores_no_journal(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("QUORATE_JOURNAL", str(fake.home / "requests"))
+    with pytest.raises(EngineError, match=r"the journal .* needs the native engine"):
+        Client.open(fake.home)
 
 
 def test_misspelt_engine_is_refused(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -82,12 +89,12 @@ def test_pure_engine_refuses_native_features(fake: FakeCluster, tmp_path: Path) 
 
 @on_native
 def test_links_and_clocks_need_the_pure_engine(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(EngineError, match="only the pure engine"):
-        Client(Home(fake.home), links=[Link(fake)])
     monkeypatch.delenv("QUORATE_ENGINE")
     assert Client(Home(fake.home)).engine == "native"
-    assert Client(Home(fake.home), links=[Link(fake)]).engine == "pure"
-    assert Client(Home(fake.home), clock=lambda: 0.0).engine == "pure"
+    with pytest.raises(EngineError, match="only the pure engine"):
+        Client(Home(fake.home), links=[Link(fake)])
+    with pytest.raises(EngineError, match="only the pure engine"):
+        Client(Home(fake.home), clock=lambda: 0.0)
 
 
 @on_native

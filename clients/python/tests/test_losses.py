@@ -7,7 +7,6 @@ import io
 import subprocess
 import sys
 import time
-import warnings
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -156,36 +155,32 @@ def test_command_does_not_append_to_its_input(home: Path, tmp_path: Path) -> Non
     assert (done.returncode, file.read_bytes()) == (2, b"a record"), done.stderr
 
 
-def test_none_is_taken_for_empty_with_a_warning(client: Client) -> None:
+def test_none_is_never_taken_for_empty(client: Client) -> None:
     class Reader:
         def read(self, size: int = -1, /) -> bytes:
             return MISSING
 
-    wrapped, out = client.wrap("vault", b"a record"), io.BytesIO()
-    calls: list[tuple[Callable[[], object], object]] = [
-        (lambda: client.decrypt(client.encrypt("demo", MISSING)), b""),
-        (lambda: client.decrypt(client.encrypt_batch("demo", [b"a", MISSING])[0][1]), b""),
-        (lambda: client.unwrap("vault", wrapped, other_data=MISSING), b"a record"),
-        (lambda: client.encrypt_stream("demo", Reader(), out) and client.decrypt(out.getvalue()), b""),
-    ]
-    for call, expected in calls:
-        with pytest.warns(RuntimeWarning, match="is None") as caught:
-            assert call() == expected
-        assert {warning.filename for warning in caught} == {__file__}
-    with warnings.catch_warnings(action="error"):
-        assert client.decrypt(client.encrypt("demo", b"", None), None) == b""
-
-
-def test_other_calls_refuse_none(client: Client) -> None:
+    wrapped = client.wrap("vault", b"a record")
+    assert client.decrypt(client.encrypt("demo", b"", None), None) == b""
     calls: list[Callable[[], object]] = [
+        lambda: client.encrypt("demo", MISSING),
+        lambda: client.encrypt_batch("demo", [b"a", MISSING]),
+        lambda: client.encrypt_stream("demo", Reader(), io.BytesIO()),
+        lambda: client.key("demo").encrypt(MISSING),
+        lambda: client.decrypt(MISSING),
+        lambda: client.reencrypt(MISSING, None, "demo", None),
+        lambda: client.unwrap("vault", wrapped, other_data=MISSING, version=1),
         lambda: client.encrypt("vault", MISSING),
         lambda: client.wrap("vault", MISSING),
         lambda: client.wrap("vault", b"a record", other_data=MISSING),
-        lambda: client.derive("ids", MISSING),
+        lambda: client.derive("ids", MISSING, version=1),
         lambda: client.sign("release", MISSING),
         lambda: client.sign_jws("release", MISSING),
         lambda: client.verify("release", MISSING, client.sign("release", b"")),
     ]
+    if client.engine == "native":
+        calls.append(lambda: asyncio.run(AsyncClient(client).encrypt("demo", MISSING)))
+        calls.append(lambda: asyncio.run(AsyncClient(client).encrypt_stream("demo", Reader(), io.BytesIO())))
     for call in calls:
         with pytest.raises(TypeError):
             call()

@@ -84,21 +84,20 @@ def test_lost_threads_wake_without_harm(home: Path) -> None:
     assert run(home, program) == ""
 
 
-def test_daemon_with_reused_descriptors_falls_back(home: Path) -> None:
+def test_daemon_with_reused_descriptors_gets_an_error(home: Path) -> None:
     program = """
         claiming = client.with_claims({"user": "ada"})
         holder = client.mandated()
         fork()
         os.closerange(3, 4096)
         files = [os.open(os.devnull, os.O_RDONLY) for _ in range(600)]
-        assert error(client.decrypt, sealed).startswith("EngineError: QUORATE_ENGINE=native")
         del os.environ["QUORATE_ENGINE"]
-        assert error(claiming.decrypt, sealed).startswith("EngineError")
-        assert error(holder.create, "unmandated").startswith("NoMandateError")
-        for each in client, quorate.Client.open(sys.argv[1], timeout=60):
-            assert (each.decrypt(sealed), each.engine) == (b"hello", "pure")
+        for call in client.decrypt, claiming.decrypt:
+            assert error(call, sealed).startswith("EngineError: the engine's threads cannot start")
+        assert error(holder.rotate, "demo").startswith("EngineError")
+        assert error(quorate.Client.open, sys.argv[1]).startswith("EngineError")
     """
-    assert run(home, program).count("using the pure engine") == 1
+    assert run(home, program) == ""
 
 
 def test_child_starts_under_a_lower_limit(home: Path) -> None:

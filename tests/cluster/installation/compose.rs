@@ -339,5 +339,7 @@ pub(crate) fn python() -> Option<Command> {
     }
     let mut python = Command::new(found?);
     python.env("PYTHONPATH", client).env("PYTHONDONTWRITEBYTECODE", "1");
+    // The sources lack the extension.
+    python.env("QUORATE_ENGINE", "pure");
     Some(python)
 }

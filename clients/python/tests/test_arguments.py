@@ -1,8 +1,9 @@
-"""The default engine takes the arguments and homes that the pure one takes, or falls back to it."""
+"""Unusual buffers, streams and homes: a call processes exactly what it is given, or fails."""
 
 from __future__ import annotations
 
 import array
+import asyncio
 import ctypes
 import io
 import os
@@ -12,9 +13,9 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from real import RealCluster, needs_programs
+from real import needs_programs
 
-from quorate import CiphertextError, Client, EngineError, HomeError, PartyError, _engine
+from quorate import AsyncClient, CiphertextError, Client, EngineError, HomeError, InvalidError, PartyError
 from quorate.home import Home, Pin
 
 pytestmark = needs_programs
@@ -35,25 +36,18 @@ def test_any_buffer_counts_as_its_bytes(client: Client) -> None:
 
 
 @on_both
-def test_none_counts_as_no_bytes(client: Client) -> None:
-    with pytest.raises(CiphertextError):
-        client.decrypt(None)
-    with pytest.raises(CiphertextError):
-        client.reencrypt(None, None, "demo", None)
-    assert client.decrypt(client.encrypt("demo", None)) == b""
-    pieces, sealed = iter([b"hel", b"lo"]), io.BytesIO()
-    client.encrypt_stream("demo", SimpleNamespace(read=lambda _: next(pieces, None)), sealed)
-    assert client.decrypt(sealed.getvalue()) == b"hello"
-
-
-@on_both
 def test_loosely_typed_rows_keep_their_results(client: Client) -> None:
     (text, opened), _ = client.decrypt_batch(["plain", client.encrypt("demo", b"hello")])
     assert isinstance(text, CiphertextError) and opened == b"hello"
     wrapped = client.wrap("vault", b"hello", version=1)
-    assert client.unwrap("vault", wrapped, other_data=None, version=1.0) == b"hello"
-    with pytest.raises(TypeError):
-        client.encrypt("vault", None)
+    assert client.unwrap("vault", wrapped, version=1.0) == b"hello"
+
+
+@on_both
+def test_context_with_a_repeated_name_is_refused(client: Client) -> None:
+    twice: Any = SimpleNamespace(items=lambda: [("row", "1"), ("row", "2")])
+    with pytest.raises(InvalidError, match="twice"):
+        client.encrypt("demo", b"hello", twice)
 
 
 @on_native
@@ -98,6 +92,36 @@ def test_unbuffered_writer_gets_every_byte_or_the_call_fails(client: Client) -> 
         client.encrypt_stream("demo", io.BytesIO(bytes(4 << 20)), undrained)
 
 
+class Inflating(io.BytesIO):
+    """Returns more than it is asked for, as a reader that decompresses may."""
+
+    def read(self, size: int | None = -1) -> bytes:
+        return super().read(2 * (size or 0))
+
+
+@on_both
+def test_long_reads_lose_nothing(client: Client) -> None:
+    plaintext, sealed, opened = os.urandom(400_000), io.BytesIO(), io.BytesIO()
+    client.encrypt_stream("demo", Inflating(plaintext), sealed)
+    client.decrypt_stream(Inflating(sealed.getvalue()), opened)
+    assert opened.getvalue() == plaintext
+
+
+@on_both
+def test_writer_that_may_drop_bytes_is_refused(client: Client) -> None:
+    async def later(data: bytes) -> None:
+        pass
+
+    with pytest.raises(TypeError, match="use AsyncClient"):
+        client.encrypt_stream("demo", io.BytesIO(b"hello"), SimpleNamespace(write=later))
+    short = SimpleNamespace(write=lambda data: len(data) - 1)
+    with pytest.raises(OSError, match="must take all"):
+        client.encrypt_stream("demo", io.BytesIO(b"hello"), short)
+    if client.engine == "native":
+        with pytest.raises(OSError, match="must take all"):
+            asyncio.run(AsyncClient(client).encrypt_stream("demo", io.BytesIO(b"hello"), short))
+
+
 @on_both
 def test_assigned_coordinators_replace_the_files(home: Path) -> None:
     with socket.socket() as refusing:
@@ -114,8 +138,8 @@ def test_assigned_coordinators_replace_the_files(home: Path) -> None:
 
 
 @on_native
-def test_own_pin_store_falls_back_with_warning(
-    home: Path, unforced: None, caplog: pytest.LogCaptureFixture
+def test_own_pin_store_needs_the_pure_engine(
+    home: Path, unforced: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pins: list[Pin] = []
 
@@ -127,39 +151,16 @@ def test_own_pin_store_falls_back_with_warning(
             pins.append(pin)
 
     assert Client(Plain(home)).engine == "native"
+    with pytest.raises(EngineError, match="own put_pin"):
+        Client(Storing(home))
+    monkeypatch.setenv("QUORATE_ENGINE", "pure")
     with Client(Storing(home), timeout=60) as client:
         assert client.key("demo").public_key == pins[0].public
-    assert "put_pin: using the pure engine" in caplog.text
-    assert Client(Storing(home), journal=home / "requests").engine == "native"
 
 
 @on_native
-def test_fallback_refuses_keys_with_demands(cluster: RealCluster, home: Path, unforced: None) -> None:
-    cluster.operator("key", "create", "checked", "--purpose=decrypt", "--client=client", "--threshold=3")
+def test_unreadable_home_selects_no_other_engine(home: Path, unforced: None) -> None:
     opened = Home(home)
     (home / "quorate.toml").unlink()
-    with Client(opened, timeout=60) as client:
-        sealed = client.encrypt("checked", b"hello")
-        assert (client.decrypt(sealed), client.engine) == (b"hello", "pure")
-        for demand, *options in (
-            ("cosignatures", "--cosignatures=1"),
-            ("canaries", "--cosignatures=0", "--canaries"),
-        ):
-            cluster.operator("key", "require", "checked", *options)
-            with pytest.raises(EngineError, match=f"key checked demands {demand}"):
-                client.decrypt(sealed)
-
-
-@on_native
-def test_journal_forbids_the_fallback(home: Path, unforced: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    opened = Home(home)
-    (home / "quorate.toml").unlink()
-    (home / "journal").mkdir()
     with pytest.raises(HomeError):
-        Client(opened)
-    (home / "journal").rmdir()
-    monkeypatch.setattr(_engine, "_missing", ImportError("version GLIBC_2.99 not found"))
-    assert Client(opened).engine == "pure"
-    monkeypatch.setenv("QUORATE_JOURNAL", str(home / "requests"))
-    with pytest.raises(EngineError, match=r"the journal .* needs the native engine"):
         Client(opened)
