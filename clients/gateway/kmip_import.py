@@ -16,6 +16,10 @@ from kmip.pie.client import ProxyKmipClient
 
 # The attributes by which applications find their keys, besides the custom ones.
 COPIED = {"Name", "Object Group", "Cryptographic Usage Mask", "Application Specific Information"}
+# Without these dates, a copy would serve outside the time that its owner has set.
+COPIED |= {"Process Start Date", "Protect Stop Date"}
+# The dates of the changes that a key still has before it. `copy_state` repeats those that have passed.
+SCHEDULED = {State.PRE_ACTIVE: {"Activation Date", "Deactivation Date"}, State.ACTIVE: {"Deactivation Date"}}
 
 
 def repair_padding(item: object) -> None:
@@ -29,7 +33,8 @@ def repair_padding(item: object) -> None:
 
 def register(source: ProxyKmipClient, target: ProxyKmipClient, identifier: str) -> None:
     secret = source.get(identifier)
-    names = [name for name in source.get_attribute_list(identifier) if name in COPIED or name[:2] == "x-"]
+    copied = COPIED | SCHEDULED.get(read(source, identifier, "State"), set())
+    names = [name for name in source.get_attribute_list(identifier) if name in copied or name[:2] == "x-"]
     # An empty list would ask for all attributes.
     attributes = source.get_attributes(identifier, names)[1] if names else []
     for attribute in attributes:

@@ -86,9 +86,18 @@ class Mount:
             yield from self.paths(folder + name) if name.endswith("/") else [folder + name]
 
 
-def copy_settings(settings: dict[str, Any], new: Mount, path: str) -> None:
+def refuse_expiry(settings: dict[str, Any], values: dict[int, Any]) -> None:
+    """The gateway deletes nothing by time, so a copy would outlive its original."""
+    remedy = "nothing expires at the gateway: give --drop-expiry to copy it without expiry"
     if settings["delete_version_after"] != "0s":
-        print(f"{path!r}: delete_version_after is not copied, so versions do not expire", file=sys.stderr)
+        raise CopyError(f"delete_version_after is {settings['delete_version_after']}, and {remedy}")
+    # A version keeps the time that it got from an earlier setting.
+    for number, value in values.items():
+        if value is not None and (time := settings["versions"][str(number)]["deletion_time"]):
+            raise CopyError(f"version {number} expires at {time}, and {remedy}")
+
+
+def copy_settings(settings: dict[str, Any], new: Mount, path: str) -> None:
     copied = {name: settings[name] for name in ("max_versions", "cas_required")}
     new.write(path, {**copied, "custom_metadata": settings.get("custom_metadata") or {}})
 
@@ -102,14 +111,17 @@ def copy_plain(old: Mount, new: Mount, path: str) -> None:
         raise CopyError("it differs at the gateway: delete it there to copy it again")
 
 
-def copy_versions(old: Mount, new: Mount, path: str, mounts_limit: int, drop_deleted: bool) -> None:
+def copy_versions(old: Mount, new: Mount, path: str, mounts_limit: int, options: argparse.Namespace) -> None:
     metadata = old.read(f"metadata/{path}")
     if metadata is None:
         raise CopyError("it was deleted during the copy")
     values = {
         int(n): old.value(path, n) for n, state in metadata["versions"].items() if not state["destroyed"]
     }
-    if (deleted := [number for number, value in values.items() if value is None]) and not drop_deleted:
+    if not options.drop_expiry:
+        refuse_expiry(metadata, values)
+    deleted = [number for number, value in values.items() if value is None]
+    if deleted and not options.drop_deleted:
         raise CopyError(
             f"the deleted versions {deleted} cannot be read: undelete them, or give --drop-deleted"
         )
@@ -155,19 +167,22 @@ def main() -> int:
     parser.add_argument(
         "--drop-deleted", action="store_true", help="give up versions that could be undeleted"
     )
+    parser.add_argument("--drop-expiry", action="store_true", help="keep versions that would expire")
     options = parser.parse_args()
     old, new = Mount(options.old, options.old_token, options.namespace), Mount(options.new, options.new_token)
     if old.has_versions != new.has_versions:
         raise CopyError("one mount has version 1, and the other version 2")
     config = old.read("config") if old.has_versions else {}
     if config:
+        if not options.drop_expiry:
+            refuse_expiry(config, {})
         copy_settings(config, new, "config")
     paths = list(old.paths())
     failures = dict.fromkeys(set(new.paths()).difference(paths), "only the gateway has it")
     for path in paths:
         try:
             if old.has_versions:
-                copy_versions(old, new, path, config["max_versions"], options.drop_deleted)
+                copy_versions(old, new, path, config["max_versions"], options)
             else:
                 copy_plain(old, new, path)
         except CopyError as error:

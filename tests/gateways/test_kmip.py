@@ -7,6 +7,7 @@ import shutil
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from enum import Enum
 
 import pytest
@@ -74,7 +75,7 @@ def state(client: ProxyKmipClient, identifier: str) -> State:
     return attribute.attribute_value.value
 
 
-def ttlv(tag: Tags, value: list[bytes] | int | Enum | str | bytes) -> bytes:
+def ttlv(tag: Tags, value: list[bytes] | int | Enum | str | bytes | datetime) -> bytes:
     """Encodes an item, for what PyKMIP cannot send."""
     match value:
         case list():
@@ -85,6 +86,8 @@ def ttlv(tag: Tags, value: list[bytes] | int | Enum | str | bytes) -> bytes:
             kind, content = 6, value.to_bytes(8)
         case int():
             kind, content = 2, value.to_bytes(4)
+        case datetime():
+            kind, content = 9, int(value.timestamp()).to_bytes(8)
         case bytes():
             kind, content = 8, value
         case str():
@@ -336,6 +339,8 @@ def test_import_keeps_identifier_name_and_state(kmip: Kmip, launch: Launcher, ke
         ttlv(Tags.ATTRIBUTE_VALUE, "a"),
     ]
     attributes = [ttlv(Tags.OBJECT_GROUP, "mysql"), ttlv(Tags.ATTRIBUTE, custom)]
+    end = datetime(2100, 1, 1, tzinfo=UTC)
+    attributes += [ttlv(Tags.DEACTIVATION_DATE, end), ttlv(Tags.PROTECT_STOP_DATE, end)]
     subject = ttlv(Tags.UNIQUE_IDENTIFIER, identifier)
     for attribute in attributes:
         old.exchange(batch((Operation.ADD_ATTRIBUTE, [subject, ttlv(Tags.NEW_ATTRIBUTE, [attribute])])))

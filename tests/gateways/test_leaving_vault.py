@@ -236,3 +236,16 @@ def test_copy_names_what_it_leaves_behind(cluster: Cluster, launch: Launcher, va
     vault.write(f"/secret/data/{PATH}", data={"key": 5}, options={"cas": 4})
     assert copy("secret", "secret") == ""
     assert gateway.request("GET", f"/secret/data/{PATH}?version=5").json()["data"]["data"] == {"key": 5}
+
+    # An expiry stops the copy, whether it is the secret's, one version's or the mount's.
+    lease = "/secret/metadata/lease"
+    vault.write(lease, delete_version_after="1000h")
+    vault.write("/secret/data/lease", data={"key": 1})
+    assert "delete_version_after is 1000h" in copy("secret", "secret")
+    vault.write(lease, delete_version_after="0s")
+    assert "version 1 expires" in copy("secret", "secret")
+    assert gateway.request("GET", lease).status_code == 404
+    vault.write("/secret/config", delete_version_after="2000h")
+    assert "incomplete: delete_version_after is 2000h" in copy("secret", "secret")
+    assert copy("secret", "secret", "--drop-expiry") == ""
+    assert gateway.request("GET", "/secret/data/lease").json()["data"]["data"] == {"key": 1}
