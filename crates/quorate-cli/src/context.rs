@@ -8,7 +8,7 @@ use crate::{
     render,
     time::seconds,
 };
-use clap::{Args, builder::FalseyValueParser};
+use clap::Args;
 use quorate_client::{
     AskApproval, Client, ClientBuilder, Error, Home, JOURNAL_VARIABLE, OIDC_TOKEN_VARIABLE,
     Operator, TokenSource,
@@ -45,18 +45,14 @@ pub(crate) struct Context {
     /// Format of results; with json, the last line of stderr describes a failure
     #[arg(long, global = true, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
-    /// Exit with 0 only if the order is in effect, not if it is proposed, in a file, waiting or
-    /// unproven (also: `strict = true` in the home's quorate.toml)
-    #[arg(long, global = true, env = "QUORATE_STRICT", value_parser = FalseyValueParser::new())]
-    pub(crate) strict: bool,
     /// Log more to stderr (-v, -vv)
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub(crate) verbose: u8,
     /// Record each request and its receipts here, for `audit reconcile`
     #[arg(long, global = true, env = JOURNAL_VARIABLE, value_name = "DIR", display_order = RARE)]
     pub(crate) journal: Option<PathBuf>,
-    /// Trust a coordinator's report that an order took effect, and make no roster seal. This is for
-    /// clusters that are not upgraded yet
+    /// Trust a coordinator's report that an order took effect, and make no roster seal; orders then
+    /// exit with 4. This is for clusters that are not upgraded yet
     #[arg(long, global = true, display_order = RARE + 1)]
     pub(crate) unproven: bool,
     /// Read the OIDC token from this file, in a home that `issuer home` has written
@@ -136,11 +132,6 @@ impl Context {
             );
         }
         Ok(home)
-    }
-
-    /// Returns whether the option, its variable or the home's setting demands `--strict`.
-    pub(crate) fn is_strict(&self) -> bool {
-        self.strict || self.home().is_ok_and(|home| home.is_strict())
     }
 
     /// Opens the home as a client.

@@ -6,13 +6,13 @@ pub(crate) mod advice;
 mod awaited;
 pub(crate) mod checks;
 pub(crate) mod compose;
+pub(crate) mod effect;
 pub(crate) mod inbox;
 mod partial;
 pub(crate) mod posting;
 pub(crate) mod revision;
 pub(crate) mod rollback;
 pub(crate) mod step;
-pub(crate) mod strict;
 mod unfinished;
 
 pub(crate) use self::{advice::with_options, revision::Revision, unfinished::Unfinished};
@@ -246,13 +246,13 @@ pub(crate) fn read(file: &Path) -> Result<(SignedOrder, Order), Failure> {
 
 /// Writes papers that are no set to the file for their next signer.
 pub(crate) fn write(file: &Path, papers: &Papers) -> Result<(), Failure> {
-    strict::note_unsubmitted(papers, None);
+    effect::note_unsubmitted(papers, None);
     text_file::write(file, &papers.to_texts().concat())
 }
 
 /// Writes papers back to the file that they were read from, and keeps the rest of that file.
 pub(crate) fn rewrite(file: &Path, papers: &Papers) -> Result<(), Failure> {
-    strict::note_unsubmitted(papers, None);
+    effect::note_unsubmitted(papers, None);
     text_file::update(file, &papers.to_texts().concat())
 }
 

@@ -7,7 +7,7 @@ use crate::{
         output::{Render, joined, table},
         prompt, text_file,
     },
-    ordering::strict,
+    ordering::effect,
     render::{self, canaries},
     time::{now, seconds},
 };
@@ -267,7 +267,7 @@ fn confirm(yes: bool) -> Result<(), Failure> {
 
 fn write(file: &Path, canary: &Canary, next: &str) -> Result<CanaryReport, Failure> {
     text_file::write(file, &armor::write(TITLE, canary))?;
-    strict::note(code::PENDING, "this is not in effect until its file is submitted");
+    effect::note(code::PENDING, "this is not in effect until its file is submitted");
     Ok(CanaryReport::Written { file: file.display().to_string(), next: next.to_owned() })
 }
 

@@ -29,7 +29,7 @@ pub(crate) enum Freeze {
     Key {
         /// The key's name or alias
         name: KeyName,
-        /// Freeze the name even if the coordinator says that no key has it
+        /// Freeze the name even if no key is known to have it
         #[arg(long)]
         unchecked: bool,
         #[command(flatten)]
@@ -121,28 +121,51 @@ async fn key(
     terms: &Terms,
 ) -> Result<Outcome, Failure> {
     let operator = cx.operator()?;
-    freeze(&operator, key_target(&operator, name, is_unchecked).await?, terms).await
+    if let Some(known) = quick_name(&operator, name, is_unchecked).await? {
+        return freeze(&operator, FreezeTarget::Key(known), terms).await;
+    }
+    // A failed look-up must not delay a freeze, but a mistyped name or an alias would stop nothing.
+    let outcome = freeze(&operator, FreezeTarget::Key(name.clone()), terms).await?;
+    match operator.client().key_record(name.as_str()).await {
+        Ok(key) if key.name() == name => Ok(outcome),
+        Ok(key) => freeze(&operator, FreezeTarget::Key(key.name().clone()), terms).await,
+        Err(_) if is_unchecked => Ok(outcome),
+        Err(error) => Ok(outcome.or_ending(Some(Failure::from(error).reworded(|why| {
+            format!(
+                "the name {name} is frozen, but if it is an alias or mistyped, nothing stops \
+                 (--unchecked accepts that): {why}"
+            )
+        })))),
+    }
 }
 
-/// Resolves a key's name or alias.
+/// Resolves a key's name or alias, for a signer who reads the result before freezing.
 pub(crate) async fn key_target(
     operator: &Operator,
     name: &KeyName,
     is_unchecked: bool,
 ) -> Result<FreezeTarget, Failure> {
-    // A mistyped name would freeze nothing, but a failed look-up must not delay a freeze.
-    let name = match timeout(FREEZE_LOOKUP, operator.client().key(name.as_str())).await {
-        Ok(Ok(key)) => key.name().clone(),
+    let name = quick_name(operator, name, is_unchecked).await?.unwrap_or_else(|| {
+        eprintln!("warning: {name} could not be looked up; if it is an alias, nothing stops");
+        name.clone()
+    });
+    Ok(FreezeTarget::Key(name))
+}
+
+/// Returns the name of the key with this name or alias, or `None` if the look-up fails or is slow.
+async fn quick_name(
+    operator: &Operator,
+    name: &KeyName,
+    is_unchecked: bool,
+) -> Result<Option<KeyName>, Failure> {
+    match timeout(FREEZE_LOOKUP, operator.client().key_record(name.as_str())).await {
+        Ok(Ok(key)) => Ok(Some(key.name().clone())),
         Ok(Err(error @ Error::UnknownKey { .. })) if !is_unchecked => {
             let message = format!("{error}; --unchecked freezes the name anyway");
-            return Err(Failure::usage(message).diagnosed(error.diagnostic()));
+            Err(Failure::usage(message).diagnosed(error.diagnostic()))
         }
-        _ => {
-            eprintln!("warning: {name} could not be looked up; if it is an alias, nothing stops");
-            name.clone()
-        }
-    };
-    Ok(FreezeTarget::Key(name))
+        _ => Ok(None),
+    }
 }
 
 async fn client(cx: &Context, name: &str, terms: &Terms) -> Result<Outcome, Failure> {

@@ -10,8 +10,8 @@ use crate::{
     ordering::{
         OrderOut, admin,
         compose::tolerance,
+        effect,
         posting::{self, Outcome},
-        strict,
     },
     render,
     time::now,
@@ -179,7 +179,7 @@ async fn renew(cx: &Context, prefix: &KeyName) -> Result<Outcome, Failure> {
     let operator = cx.up_to_date().await?;
     let posted = admin(&operator).renew_mandate(prefix).await?;
     if posted.posting.operators().len() < operator.cluster().roster().quorum.into() {
-        strict::note(code::PENDING, "the mandate is not in effect until more operators renew it");
+        effect::note(code::PENDING, "the mandate is not in effect until more operators renew it");
     }
     Outcome::from_posted(&operator, posted).await
 }

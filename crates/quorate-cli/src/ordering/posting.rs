@@ -83,9 +83,8 @@ impl Outcome {
     }
 
     /// Marks a veto that has stopped nothing. `ends` outweighs the nodes that lack it.
-    pub(crate) fn late(mut self, ends: Option<Failure>) -> Self {
-        self.ends = ends.or(self.ends);
-        Self { is_late: true, is_held_back: true, ..self }
+    pub(crate) fn late(self, ends: Failure) -> Self {
+        Self { ends: Some(ends), is_late: true, is_held_back: true, ..self }
     }
 
     /// Adds a failure, unless there is one.

@@ -1,7 +1,7 @@
 //! Changes the value of a subject: reads it with proof, and orders its next revision.
 
 use super::{
-    Fate, OrderOut, Unfinished, advice, carry_out, inbox::give_between, life, sign, step, strict,
+    Fate, OrderOut, Unfinished, advice, carry_out, effect, inbox::give_between, life, sign, step,
 };
 use crate::{
     context::Reader,
@@ -74,7 +74,7 @@ impl Revision {
         match &self.current.base {
             Some(base) => step::complete(operator, base).await.map(|()| self.unfinished.forget()),
             None if operator.accepts_unproven() => {
-                strict::note(code::NO_QUORUM, "that nothing has to change is a coordinator's word");
+                effect::note(code::NO_QUORUM, "that nothing has to change is a coordinator's word");
                 Ok(())
             }
             None => Ok(()),

@@ -3,7 +3,7 @@
 use super::{
     advice,
     awaited::{self, Unreached},
-    ordering, partial, strict, warn_of_culprits,
+    effect, ordering, partial, warn_of_culprits,
 };
 use crate::{
     error::{Failure, code},
@@ -113,7 +113,7 @@ impl Taken {
     }
 }
 
-/// The one table from states to exit codes. What it only notes exits with 0, except with `--strict`.
+/// The one table from states to exit codes. After what it only notes, the command still reports.
 fn exit(
     operator: &Operator,
     papers: &Papers,
@@ -123,10 +123,10 @@ fn exit(
     match (state, receipt) {
         (State::InEffect, _) => {}
         (State::Proposed, Receipt::Inbox(entry)) => {
-            strict::note_unsubmitted(papers, Some(entry.short_id()))
+            effect::note_unsubmitted(papers, Some(entry.short_id()))
         }
         (State::Proposed, Receipt::Posting(posted)) => {
-            strict::note_unsubmitted(papers, Some(posted.posting.hash().to_string()));
+            effect::note_unsubmitted(papers, Some(posted.posting.hash().to_string()));
         }
         (State::Waiting(text), Receipt::Plan { left, .. }) => {
             let rest = if *left > 0 {
@@ -140,12 +140,12 @@ fn exit(
             );
             return Err(Failure::with_code(code::WAITING, format!("{first}\n{all}{rest}")));
         }
-        // Scripts rely on 0 for a rule that waits.
-        (State::Waiting(text), Receipt::Posting(_)) => strict::note(code::WAITING, &text),
+        // The report of a rule names the nodes that hold it, and its ID.
+        (State::Waiting(text), Receipt::Posting(_)) => effect::note(code::WAITING, &text),
         (State::Waiting(text), _) => return Err(Failure::with_code(code::WAITING, text)),
-        (State::Stalled(why), _) => strict::note(code::PENDING, &format!("not in effect: {why}")),
+        (State::Stalled(why), _) => effect::note(code::PENDING, &format!("not in effect: {why}")),
         (State::Incomplete(error), _) => return Err(advice::failure(error, operator)),
-        _ => strict::note(
+        _ => effect::note(
             code::NO_QUORUM,
             "it is submitted, and the nodes have not proven its effect",
         ),

@@ -32,7 +32,7 @@ use crate::{
     context::Context,
     error::{Failure, exit_codes},
     lab::{self, bench::Bench, demo::Demo, dev::Dev, drill::Drill},
-    ordering::strict,
+    ordering::effect,
 };
 use clap::{Parser, Subcommand};
 use std::future::ready;
@@ -72,14 +72,14 @@ impl Cli {
 
     /// Runs the command, and prints its report.
     pub(crate) async fn run(&self) -> Result<(), Failure> {
-        let (report, noted) = strict::watch(|| self.command.start(&self.context)).await;
+        let (report, noted) = effect::watch(|| self.command.start(&self.context)).await;
         // Demonstrations and servers report nothing, and the orders that they give decide no exit code.
         let Some(mut report) = report? else { return Ok(()) };
         noted.iter().for_each(|noted| noted.name_in(&mut report));
         report.print(self.context.output).map_err(|e| Failure::io("stdout", &e))?;
         // After printing, so that `--check` shows its findings before it sets the exit code.
         report.ends.map_or(Ok(()), Err)?;
-        noted.map_or(Ok(()), |noted| noted.end(self.context.is_strict()))
+        noted.map_or(Ok(()), |noted| Err(noted.into_failure()))
     }
 }
 

@@ -26,8 +26,8 @@ pub fn name_founders(dir: &Path, founders: &[PublicKey]) -> Result<(), HomeError
 /// Precedes the founders' threshold at the end of a first roster's nonce.
 const SETTINGS: [u8; 6] = *b"QHOME1";
 
-/// Makes the nonce of a first roster state the settings of all operators' homes, also of later ones:
-/// they are strict, and have this default threshold. Not a stable interface.
+/// Makes the nonce of a first roster state the default threshold of all operators' homes, also of
+/// later ones. Not a stable interface.
 #[doc(hidden)]
 #[must_use]
 pub fn with_settings(mut nonce: [u8; 32], threshold: u16) -> [u8; 32] {
@@ -36,24 +36,14 @@ pub fn with_settings(mut nonce: [u8; 32], threshold: u16) -> [u8; 32] {
     nonce
 }
 
-/// The settings that the founders have signed for a new home.
-#[derive(Default)]
-pub(super) struct Settings {
-    pub(super) is_strict: bool,
-    pub(super) threshold: Option<u16>,
-}
-
-impl Settings {
-    pub(super) fn new(role: Role, cluster: &Cluster) -> Self {
-        let Some((genesis, _)) = cluster.roster_at(1) else { return Self::default() };
-        let [rest @ .., high, low] = genesis.nonce;
-        if role != Role::Operator || !rest.ends_with(&SETTINGS) {
-            return Self::default();
-        }
-        // The threshold was chosen for that many nodes, and may be too low for more.
-        let fits = genesis.nodes.len() == cluster.roster().nodes.len();
-        Self { is_strict: true, threshold: fits.then_some(u16::from_be_bytes([high, low])) }
-    }
+/// Returns the default threshold that the founders have signed for a new home.
+pub(super) fn threshold(role: Role, cluster: &Cluster) -> Option<u16> {
+    let (genesis, _) = cluster.roster_at(1)?;
+    let [rest @ .., high, low] = genesis.nonce;
+    let is_stated = role == Role::Operator && rest.ends_with(&SETTINGS);
+    // The threshold was chosen for that many nodes, and may be too low for more.
+    let fits = genesis.nodes.len() == cluster.roster().nodes.len();
+    (is_stated && fits).then_some(u16::from_be_bytes([high, low]))
 }
 
 /// Completes a home from the bundle in it.

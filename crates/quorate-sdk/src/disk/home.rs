@@ -79,8 +79,9 @@ struct ConfigFile {
     #[serde(default)]
     renew: Vec<String>,
     workload: Option<WorkloadSettings>,
-    #[serde(default)]
-    strict: bool,
+    /// Stored homes may have this line. It selects nothing: commands always exit that way.
+    #[serde(default, rename = "strict")]
+    _strict: bool,
     #[serde(default)]
     coordinators: Vec<CoordinatorAddress>,
 }
@@ -119,7 +120,6 @@ pub struct Home {
     config: HomeConfig,
     renew: Vec<String>,
     workload: Option<Workload>,
-    strict: bool,
     cluster: Cluster,
 }
 
@@ -147,7 +147,6 @@ impl Home {
             state: None,
             config,
             renew: Vec::new(),
-            strict: founding::Settings::new(new.role, new.cluster).is_strict,
             workload: None,
             cluster: new.cluster.clone(),
         };
@@ -176,7 +175,6 @@ impl Home {
             state: None,
             config,
             renew: Vec::new(),
-            strict: founding::Settings::new(role, cluster).is_strict,
             workload: None,
             cluster: cluster.clone(),
         };
@@ -218,22 +216,16 @@ impl Home {
     ) -> Result<Self, HomeError> {
         let dir = dir.into();
         let path = dir.join(CONFIG);
-        let (config, renew, strict, workload, mut cluster) = match file::read(&path, MAX_CONFIG)? {
+        let (config, renew, workload, mut cluster) = match file::read(&path, MAX_CONFIG)? {
             None => {
                 // Without a configuration the folder may be a home that waits for its bundle.
                 let home = founding::complete(&dir)?;
-                (home.config, home.renew, home.strict, home.workload, home.cluster)
+                (home.config, home.renew, home.workload, home.cluster)
             }
             Some(text) => {
                 let bad = |error: String| HomeError::Config { path: path.clone(), error };
                 let ConfigFile {
-                    fingerprint,
-                    role,
-                    threshold,
-                    renew,
-                    strict,
-                    workload,
-                    coordinators,
+                    fingerprint, role, threshold, renew, workload, coordinators, ..
                 } = toml::from_str(&text)
                     .map_err(|e| bad(e.to_string().trim_end().replace('\n', " ")))?;
                 // The configuration pins the fingerprint, against which the roster is verified.
@@ -242,13 +234,7 @@ impl Home {
                     config.fingerprint.parse().map_err(|e| bad(format!("fingerprint: {e}")))?;
                 let cluster = read_roster(&dir.join(ROSTER), &fingerprint)?;
                 let workload = workload.map(|settings| settings.check(&dir)).transpose();
-                (
-                    config,
-                    renew,
-                    strict,
-                    workload.map_err(|e| bad(format!("workload: {e}")))?,
-                    cluster,
-                )
+                (config, renew, workload.map_err(|e| bad(format!("workload: {e}")))?, cluster)
             }
         };
         let fingerprint = *cluster.fingerprint();
@@ -262,7 +248,7 @@ impl Home {
                 cluster = known;
             }
         }
-        Ok(Self { dir, state, config, renew, strict, workload, cluster })
+        Ok(Self { dir, state, config, renew, workload, cluster })
     }
 
     /// Returns the folder for what the home's commands write. Not a stable interface.
@@ -282,12 +268,6 @@ impl Home {
     #[must_use]
     pub fn config(&self) -> &HomeConfig {
         &self.config
-    }
-
-    /// Returns the setting `strict`: whether commands exit with 0 only for what is in effect.
-    #[must_use]
-    pub fn is_strict(&self) -> bool {
-        self.strict
     }
 
     /// Returns the setting `renew`, which may be empty: a program with its arguments that prints an
@@ -461,8 +441,7 @@ impl Home {
         let comment =
             "# A Quorate home. `fingerprint` pins the cluster: everything is verified from it.\n";
         let body = toml::to_string(&self.config).expect("strings, a number and a list are TOML");
-        let strict = if self.strict { "strict = true\n" } else { "" };
-        format!("{comment}{strict}{body}")
+        format!("{comment}{body}")
     }
 }
 
@@ -470,7 +449,7 @@ fn new_config(role: Role, cluster: &Cluster, threshold: Option<u16>) -> HomeConf
     HomeConfig {
         fingerprint: cluster.fingerprint().to_string(),
         role,
-        threshold: threshold.or(founding::Settings::new(role, cluster).threshold),
+        threshold: threshold.or(founding::threshold(role, cluster)),
         coordinators: Vec::new(),
     }
 }

@@ -294,8 +294,7 @@ impl Description {
         for (risk, reason) in &self.accept {
             lines.push(format!("  ACCEPTED risk {}: {:?}", risk.get_ref(), reason.get_ref()));
         }
-        let unstated =
-            "  an operator has release 0.1.2, so later operators set strict = true by hand";
+        let unstated = "  an operator has release 0.1.2, so later homes get no default threshold";
         lines.extend((!self.states_settings).then(|| unstated.into()));
         lines
     }

@@ -108,12 +108,6 @@ impl Signature {
         let config = dir.join(CONFIG);
         if !config.exists() {
             complete(dir, &cluster, Some(description.threshold))?;
-            if !description.states_settings {
-                text_file::write(
-                    &config,
-                    &format!("strict = true\n{}", *text_file::read(&config)?),
-                )?;
-            }
         }
         let (fingerprint, name) = (cluster.fingerprint(), &cluster.roster().cluster);
         let is_free = |file: &&Path| {

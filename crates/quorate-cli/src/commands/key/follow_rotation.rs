@@ -9,7 +9,7 @@ use crate::{
         single::{MoveReport, move_key},
     },
     error::Failure,
-    ordering::{OrderOut, strict},
+    ordering::{OrderOut, effect},
     render,
 };
 use quorate_client::{Operator, admin::Change};
@@ -45,7 +45,7 @@ pub(super) async fn cover(
         ..ShareHow::default()
     };
     let moved = move_key(operator, name.as_str(), &how, &Change::Schedule(repeat)).await;
-    let note = |e: &Failure| strict::note(e.code, "the new version's schedule is not in effect");
+    let note = |e: &Failure| effect::note(e.code, "the new version's schedule is not in effect");
     Some(moved.inspect_err(note).and_then(|report| match report {
         MoveReport::Pending(next) => Err(Failure::new(next)),
         _ => Ok(repeat),

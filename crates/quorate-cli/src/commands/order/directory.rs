@@ -6,7 +6,7 @@ use crate::{
     context::{Context, require_operator},
     error::Failure,
     io::output::{Render, Report, count, joined},
-    ordering::{self, ordering, strict},
+    ordering::{self, effect, ordering},
 };
 use quorate_client::{board::Papers, ordering::Review};
 use quorate_types::SignedOrder;
@@ -75,7 +75,7 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<Report, Failu
         }
         ready += usize::from(papers.signers(&review.cluster).0.len() >= needed);
     }
-    strict::note_unsubmitted(review.papers(), None);
+    effect::note_unsubmitted(review.papers(), None);
     let (signatures, dir) = (count(needed, "signature", "signatures"), args.file.display());
     let rest = match ready {
         _ if ready == total => {

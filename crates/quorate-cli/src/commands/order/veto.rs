@@ -8,7 +8,7 @@ use crate::{
     context::Context,
     error::{Failure, code},
     io::output::{Render, Report},
-    ordering::{ordering, posting::Outcome, strict},
+    ordering::{effect, ordering, posting::Outcome},
     render::{self, diff::Row},
     time::seconds,
     timing::FREEZE_LOOKUP,
@@ -71,7 +71,7 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failu
                 _ => {}
             }
             let report = Report::new("", json!({ "done": false, "too_late": true }));
-            return Ok(report.ending(Some(Failure::usage(TOO_LATE))));
+            return Ok(report.ending(Some(Failure::new(TOO_LATE))));
         }
         found => found.map_err(wrong_id)?,
     };
@@ -230,7 +230,7 @@ pub(crate) async fn sign_veto(
 ) -> Result<Outcome, Failure> {
     let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
     if life == 0 {
-        warn_of_other_vetoes(operator).await;
+        note_other_vetoes(operator).await;
         return Outcome::from_posted(operator, posted).await;
     }
     let state = read_effect(operator).await;
@@ -242,20 +242,19 @@ pub(crate) async fn sign_veto(
     if outcome.is_late { Err(Failure::new(TOO_LATE)) } else { Ok(outcome) }
 }
 
-async fn warn_of_other_vetoes(operator: &Operator) {
+async fn note_other_vetoes(operator: &Operator) {
     match operator.cooling_off().await {
         Ok(state) => {
             for veto in state.vetoes.iter().filter(|veto| veto.order.is_none()) {
                 let text = format!("{} still vetoes everything until {}", veto.by, veto.until);
                 eprintln!("warning: {text}; only that operator can end it");
-                strict::note(code::PENDING, &text);
+                effect::note(code::PENDING, "your veto has ended, and another operator's stays");
             }
         }
         Err(error) => {
             let text =
                 format!("cannot tell whether other operators still veto everything: {error}");
-            eprintln!("warning: {text}");
-            strict::note(code::NO_QUORUM, &text);
+            effect::note(code::NO_QUORUM, &text);
         }
     }
 }
@@ -275,12 +274,7 @@ async fn check(
     }
     if let Some(order) = order.filter(|order| state.order(order).is_none()) {
         if acting.iter().any(|decision| decision.id == order) {
-            // Scripts rely on 0 for a veto of what is not listed as waiting.
-            match outcome.ends() {
-                Some(_) => eprintln!("warning: {TOO_LATE}"),
-                None => strict::note(code::FAILED, TOO_LATE),
-            }
-            return Ok(outcome.late(None));
+            return Ok(outcome.late(Failure::new(TOO_LATE)));
         }
         eprintln!(
             "warning: no node shows that this order waits, and a veto stops only an order that has \
@@ -289,7 +283,7 @@ async fn check(
     }
     for waiting in state.orders.iter().filter(|waiting| order.is_none_or(|o| o == waiting.order)) {
         if order.is_some() && waiting.stages.values().any(|stage| *stage == CoolingStage::Passed) {
-            return Ok(outcome.late(Some(Failure::new(TOO_LATE))));
+            return Ok(outcome.late(Failure::new(TOO_LATE)));
         }
         if waiting.stage == CoolingStage::Passed && state.is_vetoed(&waiting.order) {
             let id = waiting.order.short();

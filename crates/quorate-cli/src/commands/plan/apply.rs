@@ -11,9 +11,8 @@ use crate::{
     io::output::{Report, joined},
     ordering::{
         advice::{self, unsigned},
-        ordering, rollback,
+        effect, ordering, rollback,
         step::Step,
-        strict,
     },
     render,
 };
@@ -113,7 +112,7 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
             }
         }
         let report = result?;
-        strict::set_stopgap(comparison.plan.stopgap(comparison.snapshot()));
+        effect::set_stopgap(comparison.plan.stopgap(comparison.snapshot()));
         let diagnostics = json!({ "diagnostics": report::diagnostics(&comparison) });
         Report { json: joined([report.json, diagnostics]), ..report }
     } else if run.stop().await?
@@ -241,7 +240,7 @@ fn conclusion(comparison: &Comparison<'_>, file: &Path) -> Report {
     let (report, drift) = (report::report(comparison, file, &[]), comparison.drift());
     if let Some(drift) = drift {
         let code = if drift.waiting > 0 { code::WAITING } else { code::PENDING };
-        strict::note(code, &report::drift(drift));
+        effect::note(code, &report::drift(drift));
     }
     Report { json: joined([report.json, json!({ "done": drift.is_none() })]), ..report }
 }
@@ -284,7 +283,7 @@ impl Run<'_> {
     async fn approve(&self, plan: &Pending, review: Review) -> Result<Report, Failure> {
         if plan.signers.contains(&self.ordering.operator().identity().public()) {
             self.stop().await?;
-            strict::note_unsubmitted(&plan.papers, Some(plan.short_id()));
+            effect::note_unsubmitted(&plan.papers, Some(plan.short_id()));
             return Ok(submit::standing(plan, &review.cluster));
         }
         let mut lines = self.lines(&review).await;
@@ -327,9 +326,10 @@ impl Run<'_> {
         lines.extend(plans.map(|id| format!("STOPS    plan {id}, which this file replaces")));
         review::ask(&lines, question, self.yes)?;
         if let Err(error) = Box::pin(self.comparison.retire(&self.retirement)).await {
-            eprintln!(
-                "warning: a veto or rejection is incomplete, see quorate order waiting: {error}"
-            );
+            let text = "a veto or rejection is incomplete, see quorate order waiting";
+            eprintln!("warning: {text}: {error}");
+            // What the file revokes may yet be granted, even if the new plan takes effect.
+            effect::note(advice::failure(error, self.ordering.operator()).code, text);
         }
         Ok(())
     }

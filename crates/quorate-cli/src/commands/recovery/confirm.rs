@@ -15,7 +15,7 @@ use crate::{
         output::{Render, count, tell},
         prompt::confirmed,
     },
-    ordering::strict,
+    ordering::effect,
     render::{access, postings, time},
     time::now,
 };
@@ -109,7 +109,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     let again =
         format!("  quorate{direct} recovery confirm {}{except}{dropped}{doubts}", word(&args.dir));
     if !(result.is_in_effect() && review.is_complete()) {
-        strict::note(code::PENDING, "the confirmation is not wholly in effect yet");
+        effect::note(code::PENDING, "the confirmation is not wholly in effect yet");
     }
     Ok(ConfirmReport { review, result, roster: operator.cluster().roster().clone(), again })
 }

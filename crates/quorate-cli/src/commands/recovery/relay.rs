@@ -16,7 +16,7 @@ use crate::{
         output::{Render, Report, print_line, tell},
         text_file,
     },
-    ordering::strict,
+    ordering::effect,
     time::now,
     timing,
 };
@@ -237,7 +237,7 @@ async fn write_plan(
         plan.coordinator_file.push(path);
     }
     // The plan is not in effect yet, which must not decide the exit code of the whole recovery.
-    shown(strict::watch(|| Box::pin(plan::run(cx, &plan))).await.0?.report())
+    shown(effect::watch(|| Box::pin(plan::run(cx, &plan))).await.0?.report())
 }
 
 /// Returns the code of exactly what has arrived. Without its own manifest an offer has its berth's code,
@@ -413,7 +413,7 @@ pub(crate) async fn sign(
         }
         let signing = RecoverySign::new(&dir, codes, args);
         // As in `write_plan`, only the confirmation decides the exit code.
-        shown(strict::watch(|| async { sign::run(cx, &signing) }).await.0?.report())?;
+        shown(effect::watch(|| async { sign::run(cx, &signing) }).await.0?.report())?;
     }
     send_own(room, &dir, me, &["{}.signed.qvol"])?;
     eprintln!("waiting until the keys are back; then you confirm who may use them");
@@ -433,7 +433,7 @@ pub(crate) async fn sign(
 
 /// Confirms for one operator. That others have yet to sign is no failure here, since the relay brings them.
 async fn confirm(cx: &Context, args: RecoveryConfirm) -> Result<Report, Failure> {
-    Ok(strict::watch(|| Box::pin(confirm::run(cx, &args))).await.0?.report())
+    Ok(effect::watch(|| Box::pin(confirm::run(cx, &args))).await.0?.report())
 }
 
 /// Sends those of an operator's files that exist. `{}` stands for the name.

@@ -12,7 +12,7 @@ use crate::{
         output::{Render, count, joined, table, tell},
         prompt::confirmed,
     },
-    ordering::strict,
+    ordering::effect,
     render::time,
 };
 use clap::Args;
@@ -175,7 +175,7 @@ impl SignReport {
         identity: &IdentityKey,
         options: &SignOptions,
     ) -> Self {
-        strict::note(code::PENDING, "a plan is not in effect before `quorate recovery run`");
+        effect::note(code::PENDING, "a plan is not in effect before `quorate recovery run`");
         let signed = proposal.sign(&self.folder, home, identity, options);
         Self { signed: Some(signed.map_err(Failure::from)), ..self }
     }

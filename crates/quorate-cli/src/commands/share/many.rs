@@ -12,7 +12,7 @@ use crate::{
         pace::progress_line,
         prompt::confirmed,
     },
-    ordering::{admin, advice, drafter, inbox, posting, strict, warn_of_culprits, write},
+    ordering::{admin, advice, drafter, effect, inbox, posting, warn_of_culprits, write},
     render,
     time::now,
 };
@@ -80,7 +80,7 @@ pub(super) async fn run(
     }
     if let Err(failure) = Box::pin(move_mandates(operator, &options, how)).await {
         eprintln!("warning: a mandate may still name the node: {failure}");
-        strict::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
+        effect::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
     }
     let begun = now();
     // A run that is killed, or loses its terminal, cannot give advice at its end.
@@ -101,7 +101,7 @@ pub(super) async fn run(
     }
     // Other tasks have written the files.
     if out.is_some() && report.written() > 0 {
-        strict::note(code::PENDING, "these orders are not in effect until they are submitted");
+        effect::note(code::PENDING, "these orders are not in effect until they are submitted");
     }
     let advice = match submits {
         true => resume_advice(&options, begun, now()),
@@ -136,7 +136,7 @@ async fn move_mandates(
 ) -> Result<(), Failure> {
     for warning in admin(operator).mandates_left(&options.shares).await? {
         eprintln!("warning: {warning}");
-        strict::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
+        effect::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
     }
     for mandate in admin(operator).mandates_after(&options.shares).await? {
         if how.order.order_out.is_some() {
@@ -148,7 +148,7 @@ async fn move_mandates(
         let outcome = posting::give(operator, mandate, &how.order).await?;
         eprintln!("{}", outcome.text());
         // One that has reached too few nodes must not hold back the others.
-        outcome.ends().iter().for_each(|failure| strict::note(failure.code, &failure.message));
+        outcome.ends().iter().for_each(|failure| effect::note(failure.code, &failure.message));
     }
     Ok(())
 }

@@ -4,9 +4,8 @@ use super::sign_papers;
 use crate::{
     error::{Failure, code},
     ordering::{
-        admin, ordering,
+        admin, effect, ordering,
         step::{self, Step},
-        strict,
     },
 };
 use quorate_board::{Notice, VerifiedPosting};
@@ -27,7 +26,7 @@ pub(crate) async fn follow(operator: &Operator, posting: &VerifiedPosting) {
              {failure}",
             mandate.holder
         );
-        strict::note(code::PENDING, "the mandate has not followed the renewal");
+        effect::note(code::PENDING, "the mandate has not followed the renewal");
     }
 }
 

@@ -9,9 +9,9 @@ use crate::{
     error::{Failure, code},
     io::output::{Render, Report, count},
     ordering::{
-        advice, ordering,
+        advice, effect, ordering,
         step::{self, Step},
-        strict, unexpected,
+        unexpected,
     },
     time::now,
     timing::{RENEWAL_CATCH_UP, RENEWAL_POLL_INTERVAL, RENEWAL_WAIT},
@@ -100,7 +100,7 @@ pub(super) async fn finish(
         (standing.next, standing.unerased) = (None, None);
     }
     if !standing.run.unsigned.is_empty() {
-        strict::note(code::PENDING, "the renewal needs further signatures");
+        effect::note(code::PENDING, "the renewal needs further signatures");
     }
     Ok(standing.report())
 }

@@ -17,9 +17,8 @@ use crate::{
     ordering::{
         admin,
         advice::unsigned,
-        caution, ordering,
+        caution, effect, ordering,
         step::{self, Step, Taken},
-        strict,
     },
     render::roster::describe_roster,
 };
@@ -198,7 +197,7 @@ fn awaiting(node: &NodeEntry, pending: &Pending, args: &ClusterRenew) -> Report 
         pending.short_id(),
         args.repeated_options()
     );
-    strict::note(code::PENDING, &format!("the {noun} needs further signatures"));
+    effect::note(code::PENDING, &format!("the {noun} needs further signatures"));
     let json = json!({
         "done": false, "stage": "signatures", "node": node.index.get(),
         "order": pending.id.to_string(), "signatures": got, "needed": needed,

@@ -1,7 +1,7 @@
-//! Says when a command succeeds although its order is not in effect, and fails it with `--strict`.
+//! Fails a command that has taken its step, if its order is not in effect yet.
 //!
-//! Orders are also given deep inside other commands, and the released `Report` has no field for
-//! this. So the path of orders notes it for the task, and no command can forget to pass it on.
+//! Such a command still prints its report, and orders are also given deep inside other commands. So
+//! the path of orders notes the outcome for the task, and no command can forget to pass it on.
 
 use crate::{
     error::{Failure, code},
@@ -30,7 +30,7 @@ pub(crate) async fn watch<F: Future>(
     NOTED.scope(RefCell::default(), async { (start().await, NOTED.with(RefCell::take)) }).await
 }
 
-/// Notes an order that is not in effect, with the exit code that `--strict` gives it.
+/// Notes an order that is not in effect, with the exit code that the command will end with.
 pub(crate) fn note(code: u8, reason: &str) {
     keep(NotInEffect { failure: Failure::with_code(code, reason), proposal: None });
 }
@@ -102,16 +102,9 @@ impl NotInEffect {
         }
     }
 
-    /// Ends a command that has otherwise succeeded.
-    pub(crate) fn end(self, is_strict: bool) -> Result<(), Failure> {
-        if is_strict {
-            return Err(self.failure);
-        }
-        // A notice has told of a missing proof already.
-        if self.failure.code != code::NO_QUORUM {
-            eprintln!("warning: {}", self.failure);
-        }
-        Ok(())
+    /// Returns the failure of a command that has otherwise succeeded.
+    pub(crate) fn into_failure(self) -> Failure {
+        self.failure
     }
 }
 
