@@ -13,7 +13,8 @@ from gateway_pb2_grpc import GatewayStub
 target, key, text = sys.argv[1:]
 context = {"app": "example"}
 
-with grpc.insecure_channel(target) as channel:
+# gRPC would send this cleartext to a proxy that the environment names.
+with grpc.insecure_channel(target, options=[("grpc.enable_http_proxy", 0)]) as channel:
     gateway = GatewayStub(channel)
     encrypted = gateway.Encrypt(EncryptRequest(key=key, plaintext=text.encode(), context=context))
     decrypted = gateway.Decrypt(DecryptRequest(ciphertext=encrypted.ciphertext, context=context))

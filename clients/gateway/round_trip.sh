@@ -5,8 +5,9 @@
 set -euo pipefail
 url=$1 key=$2 text=$3
 
+# Without --noproxy, curl would send the plaintext to a proxy that the environment names.
 call() {
-    curl --silent --show-error --fail-with-body --request POST --upload-file - \
+    curl --noproxy '*' --silent --show-error --fail-with-body --request POST --upload-file - \
         --header "Quorate-Key: $key" --header 'Quorate-Context: {"app": "example"}' "$url/v1/$1"
 }
 

@@ -17,8 +17,9 @@ from harness import ROOT, run
 FILE = ROOT / "clients/gateway/openapi.yaml"
 HEADING = "# Written by tests/gateways/make_openapi.py from gateway.proto. Do not edit.\n"
 INTRODUCTION = """\
-The HTTP/JSON form of `quorate-gateway api`. A missing field or `null` is an empty one. The gateway also \
-reads names in snake_case, and URL-safe base64. Answers can gain fields.
+The HTTP/JSON form of `quorate-gateway api`. A missing field or `null` is an empty one, but a `plaintext` \
+or `message` is required. The gateway also reads names in snake_case, and URL-safe base64. Answers can gain \
+fields.
 
 `key` is a key's name or alias. `context` is a set of public pairs that nodes log, and on which grants can \
 set conditions. `claims` are up to 8 pairs that the caller states about itself; nodes log each as \
@@ -35,6 +36,8 @@ ERRORS = """\
 invalid, bad_ciphertext, bad_signature, wrong_purpose or disabled (400), unauthenticated (401), \
 denied (403), not_found (404), exists (409), too_large (413), throttled (429), internal (500), \
 unsupported (501), verification (502), unavailable (503)"""
+# As in the gateway's build.rs.
+PAYLOADS = ("plaintext", "message")
 STATES = "required, pending, rejected, cancelled, spent, expired or different"
 STREAM_HEADERS = {
     "Quorate-Key": "The key; optional for decryption.",
@@ -146,14 +149,20 @@ class Writer:
             if is_request and "$ref" in schema:
                 self.schemas[schema["$ref"].rpartition("/")[2]]["nullable"] = True
             elif is_request:
-                schema = schema | {"nullable": True}
+                schema = schema | {"nullable": field.name not in PAYLOADS}
             elif name.endswith("Outcome"):
                 # One of its two fields is null.
                 schema = {"type": "object", "nullable": True, "allOf": [schema]}
             # OpenAPI 3.0 ignores whatever stands beside a reference.
             fields[field.json_name] = schema | ({} if "$ref" in schema else self.comment(4, at, 2, number))
-        # A request is refused for an unknown field, and an answer has all of its own.
-        rule = {"additionalProperties": False} if is_request else {"required": list(fields)} if fields else {}
+        # A request is refused for an unknown field, and an answer has all of its own that are not optional.
+        rule: dict[str, Any] = {"additionalProperties": False} if is_request else {}
+        if is_request:
+            required = [field.json_name for field in message.field if field.name in PAYLOADS]
+        else:
+            required = [field.json_name for field in message.field if not field.proto3_optional]
+        if required:
+            rule["required"] = required
         self.schemas[name] = {"type": "object", **self.comment(4, at), **rule, "properties": fields}
         return name
 

@@ -138,7 +138,7 @@ class Writer(make_openapi.Writer):
                 continue
             kind = self.kind(field, is_request)
             is_list = field.label == Field.LABEL_REPEATED and kind != "map"
-            is_required = not name.endswith("Outcome")
+            is_required = not name.endswith("Outcome") and not field.proto3_optional
             if is_request:
                 is_required = bool({field.name, full_name} & REQUIRED) and full_name not in OPTIONAL
             self.fields[name][field.name] = (kind, is_required)

@@ -6,6 +6,7 @@ import hashlib
 import importlib
 import json
 import os
+import socket
 import sys
 import threading
 from collections.abc import Iterator
@@ -52,6 +53,11 @@ def path_of(method: str) -> str:
     return "".join(f"-{c.lower()}" if c.isupper() else c for c in method)[1:]
 
 
+def to_json(request: Any) -> bytes:
+    """Also writes empty fields, since the gateway takes no missing plaintext for an empty one."""
+    return json_format.MessageToJson(request, always_print_fields_with_no_presence=True).encode()
+
+
 class Api:
     """A gateway on loopback with a generated client."""
 
@@ -78,8 +84,8 @@ class Api:
 
     def json(self, method: str, **fields: Any) -> Any:
         """Makes the same call as `grpc`, in the JSON that protobuf's own library writes and reads."""
-        request = json_format.MessageToJson(getattr(self.messages, f"{method}Request")(**fields))
-        status, body = self.post(path_of(method), request.encode())
+        request = getattr(self.messages, f"{method}Request")(**fields)
+        status, body = self.post(path_of(method), to_json(request))
         assert status == 200, body
         return json_format.Parse(body, self.method(method)[1]())
 
@@ -283,11 +289,42 @@ def test_wrapping_adds_32_bytes(call: Any, api: Api, keys: dict[str, str]) -> No
 
 
 def test_bad_items_of_a_batch_fail_alone(call: Any, keys: dict[str, str]) -> None:
-    first, last = call("EncryptBatch", key=keys["decrypt"], plaintexts=[b"first", b"last"]).ciphertexts
+    first, last = call("EncryptBatch", key=keys["decrypt"], plaintexts=[b"first", b""]).ciphertexts
     foreign = call("Encrypt", key=keys["wrap"], plaintext=b"foreign").ciphertext
     results = call("DecryptBatch", key=keys["decrypt"], ciphertexts=[first, foreign, last[:-1], last]).results
-    assert [result.plaintext for result in results] == [b"first", b"", b"", b"last"]
+    seen = [result.plaintext if result.HasField("plaintext") else result.code for result in results]
+    assert seen == [b"first", "invalid_ciphertext", "invalid_ciphertext", b""]
     assert [bool(result.error) for result in results] == [False, True, True, False]
+
+
+def test_missing_data_is_not_empty(api: Api, keys: dict[str, str]) -> None:
+    for path, key, field in [
+        ("encrypt", "decrypt", "plaintext"),
+        ("wrap", "wrap", "plaintext"),
+        ("sign", "sign", "message"),
+        ("sign-message", "sign", "message"),
+    ]:
+        for data, status in (({}, 400), ({field: None}, 400), ({field: ""}, 200)):
+            code, body = api.post(path, json.dumps({"key": keys[key], **data}).encode())
+            assert code == status and (code == 200 or f"`{field}`".encode() in body), (path, body)
+    for path, request in [
+        ("encrypt-each", {"items": [{"key": keys["decrypt"], "plaintext": None}]}),
+        ("encrypt-batch", {"key": keys["decrypt"], "plaintexts": [None]}),
+    ]:
+        assert api.post(path, json.dumps(request).encode())[0] == 400
+
+
+def test_no_pair_of_a_context_is_dropped(api: Api, keys: dict[str, str]) -> None:
+    key, twice = keys["decrypt"], '{"row": "1", "row": "2"}'
+    for path, body, headers, text in [
+        ("encrypt", f'{{"key": "{key}", "plaintext": "", "context": {twice}}}', [], b"only once"),
+        ("encrypt", f'{{"key": "{key}", "plaintext": "", "claims": {twice}}}', [], b"only once"),
+        ("encrypt-stream", "a", [f"Quorate-Key: {key}", f"Quorate-Context: {twice}"], b"only once"),
+        ("encrypt-stream", "a", [f"Quorate-Key: {key}", 'Quorate_Context: {"a": "b"}'], b"unknown header"),
+        ("encrypt-stream", "a", [f"Quorate-Key: {key}", 'X-Quorate-Context: {"a": "b"}'], b"unknown header"),
+    ]:
+        status, answer = api.post(path, body.encode(), *headers)
+        assert status == 400 and text in answer, (body, headers)
 
 
 def each(call: Any, method: str, items: list[dict[str, Any]]) -> list[Any]:
@@ -299,8 +336,8 @@ def each(call: Any, method: str, items: list[dict[str, Any]]) -> list[Any]:
 
 def alone(api: Api, method: str, item: dict[str, Any], *headers: str) -> tuple[str, str, bool]:
     """Returns what a single call fails with, in the form of `facts`."""
-    request = json_format.MessageToJson(getattr(api.messages, f"{method}Request")(**item))
-    body = json.loads(api.post(path_of(method), request.encode(), *headers)[1])
+    request = getattr(api.messages, f"{method}Request")(**item)
+    body = json.loads(api.post(path_of(method), to_json(request), *headers)[1])
     return body["error"], body["code"], body["retryable"]
 
 
@@ -429,14 +466,14 @@ def test_largest_plaintext_can_be_decrypted(api: Api, keys: dict[str, str]) -> N
 
 def test_mistakes_are_named(api: Api, keys: dict[str, str]) -> None:
     for path, request, status, error in [
-        ("encrypt", {"key": "absent"}, 404, "not_found"),
-        ("encrypt", {"key": "../\n"}, 400, "invalid"),
-        ("encrypt", {"key": keys["sign"]}, 400, "wrong_purpose"),
+        ("encrypt", {"key": "absent", "plaintext": ""}, 404, "not_found"),
+        ("encrypt", {"key": "../\n", "plaintext": ""}, 400, "invalid"),
+        ("encrypt", {"key": keys["sign"], "plaintext": ""}, 400, "wrong_purpose"),
         ("encrypt", {"key": "k" * 4 * MIB}, 413, "too_large"),
         ("sign-batch", {"key": keys["sign"], "messages": [""] * 1025}, 413, "too_large"),
         ("decrypt", {"ciphertext": "AAAA"}, 400, "bad_ciphertext"),
         ("decrypt-stream", {}, 400, "bad_ciphertext"),
-        ("verify", {"key": keys["sign"], "signature": "A" * 86}, 400, "bad_signature"),
+        ("verify", {"key": keys["sign"], "message": "", "signature": "A" * 86}, 400, "bad_signature"),
         ("nothing", {}, 404, "not_found"),
     ]:
         code, body = api.post(path, json.dumps(request).encode())
@@ -501,7 +538,8 @@ def test_operators_decisions_reach_the_caller(api: Api, cluster: Cluster) -> Non
     with cluster.grant_withdrawn(key), fails(StatusCode.PERMISSION_DENIED, "not granted"):
         api.grpc("Decrypt", ciphertext=ciphertext)
     cluster.operator("key", "disable", key)
-    eventually(lambda: b'"disabled"' in api.post("encrypt", json.dumps({"key": key}).encode())[1])
+    request = json.dumps({"key": key, "plaintext": ""}).encode()
+    eventually(lambda: b'"disabled"' in api.post("encrypt", request)[1])
 
 
 def test_health_follows_the_quorum(api: Api, keys: dict[str, str], cluster: Cluster) -> None:
@@ -602,7 +640,7 @@ def test_grants_tell_named_tokens_apart(launch: Launcher, cluster: Cluster) -> N
     cluster.grant(key, "--claim", "api.token=crm")
     for name, status in (("crm", 200), ("unnamed", 403)):
         header = f"Authorization: Bearer {name}-token-0123456789"
-        assert api.post("encrypt", json.dumps({"key": key}).encode(), header)[0] == status
+        assert api.post("encrypt", json.dumps({"key": key, "plaintext": ""}).encode(), header)[0] == status
     assert {request["claims"]["api.token"] for request in cluster.requests(key)} == {"crm", "default"}
 
 
@@ -632,18 +670,33 @@ def test_reflection_describes_the_service(api: Api) -> None:
 
 def test_python_example_is_logged_with_its_user(launch: Launcher, cluster: Cluster, stubs: Path) -> None:
     key = cluster.create_key()
-    socket = launch.path / "api.sock"
-    launch.gateway("api", "--socket", socket, endpoint=socket)
-    example = (sys.executable, EXAMPLES / "round_trip.py", f"unix:{socket}", key, "hello")
+    path = launch.path / "api.sock"
+    launch.gateway("api", "--socket", path, endpoint=path)
+    example = (sys.executable, EXAMPLES / "round_trip.py", f"unix:{path}", key, "hello")
     assert run(*example, env={"PYTHONPATH": str(stubs)}).stdout == b"hello\n"
     assert cluster.requests(key)[0]["claims"] == {"gateway": "api", "unix.uid": str(os.getuid())}
 
 
-@pytest.mark.parametrize("command", ["bash round_trip.sh", "java RoundTrip.java"])
-def test_http_example(api: Api, keys: dict[str, str], command: str) -> None:
-    name, *arguments = command.split()
-    result = run(program(name), *arguments, api.url, keys["decrypt"], "hello", cwd=EXAMPLES)
-    assert result.stdout == b"hello\n"
+@pytest.mark.parametrize("command", ["bash round_trip.sh", "java RoundTrip.java", "python round_trip.py"])
+def test_examples_use_no_proxy(api: Api, keys: dict[str, str], stubs: Path, command: str) -> None:
+    name, script = command.split()
+    start, target = (
+        (sys.executable, api.url[len("http://") :]) if name == "python" else (program(name), api.url)
+    )
+    # This proxy refuses connections, so an example that asks it fails.
+    with socket.socket() as proxy:
+        proxy.bind(("127.0.0.1", 0))
+        port = proxy.getsockname()[1]
+        env = {
+            "http_proxy": f"http://127.0.0.1:{port}",
+            "no_proxy": "",
+            "NO_PROXY": "",
+            "PYTHONPATH": str(stubs),
+        }
+        env["JAVA_TOOL_OPTIONS"] = f"-Dhttp.proxyHost=127.0.0.1 -Dhttp.proxyPort={port} -Dhttp.nonProxyHosts="
+        assert (
+            run(start, script, target, keys["decrypt"], "hello", cwd=EXAMPLES, env=env).stdout == b"hello\n"
+        )
 
 
 def test_forgotten_input_derives_no_secret(api: Api, keys: dict[str, str]) -> None:

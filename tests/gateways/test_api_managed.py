@@ -50,7 +50,7 @@ class Caller:
         request = getattr(self.api.messages, f"{method}Request")(**fields)
         stub, answer = self.api.method(method)
         if self.protocol == "json":
-            body = self.post(make_openapi.path(method), json_format.MessageToJson(request).encode())
+            body = self.post(make_openapi.path(method), test_api.to_json(request))
             return json_format.Parse(body, answer())
         with self._translated():
             return stub(request, metadata=self.headers.items(), timeout=PATIENCE)
@@ -359,6 +359,6 @@ def test_unclear_approvals_are_refused(api: Api, signer: str) -> None:
         ({"reason": "a\nb"}, "one line"),
         (["a"], "field `approval`: expected an object"),
     ]:
-        body = json.dumps({"key": signer, "approval": approval}).encode()
+        body = json.dumps({"key": signer, "message": "", "approval": approval}).encode()
         refused = refusal(Caller(api).post, "/v1/sign", body)
         assert refused.error == "invalid" and text in refused.message

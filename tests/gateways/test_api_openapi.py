@@ -110,8 +110,12 @@ def test_file_has_exactly_the_doors_fields(api: Api) -> None:
     def check(path: str, schema: dict[str, Any], outer: str | None = None) -> None:
         # The door reads every documented field before it stops at the last, and then lists its own.
         fields = schema["properties"]
-        assert all(resolve(inner)["nullable"] for inner in fields.values())
-        for values in (example(schema), dict.fromkeys(fields)):
+        required = dict.fromkeys(schema.get("required", ()), "")
+        assert all(resolve(inner)["nullable"] != (name in required) for name, inner in fields.items())
+        for name in required:
+            for request in ({}, {name: None}):
+                assert f"field `{name}`" in requests.post(api.url + path, json=request).json()["message"]
+        for values in (example(schema), dict.fromkeys(fields) | required):
             request = {**values, "?": 0}
             response = requests.post(api.url + path, json={outer: request} if outer else request)
             unknown, *known = re.findall("`(.*?)`", response.json()["message"])
@@ -162,13 +166,13 @@ def test_answers_of_every_call_match_the_file(api: Api, cluster: Cluster, prefix
     call("derive", key=deriver, input=data)
     call("derive-batch", key=deriver, inputs=[data])
     for name, item in {
-        "encrypt": {"key": key},
+        "encrypt": {"key": key, "plaintext": data},
         "decrypt": {"ciphertext": ciphertext},
         "reencrypt": {"ciphertext": ciphertext},
         "generate-data-key": {"key": key},
         "derive": {"key": deriver, "input": data},
     }.items():
-        done, failed = call(f"{name}-each", items=[item, {}])["results"]
+        done, failed = call(f"{name}-each", items=[item, item | {"key": "absent"}])["results"]
         assert done["response"] and failed["error"]
     call("sign-batch", key="p256", messages=[data])
     call("get-signing-key", key="p256")
@@ -199,5 +203,5 @@ def test_answers_of_every_call_match_the_file(api: Api, cluster: Cluster, prefix
         {"key": f"{prefix}absent"},
         False,
     )
-    call("verify", 400, key="p256", signature=data)
+    call("verify", 400, key="p256", message=data, signature=data)
     post("encrypt-stream", 400, headers={"Quorate-Claims": json.dumps({"a": 1})})

@@ -193,7 +193,7 @@ def test_old_connections_end_without_a_failed_call(api: Api, key: str) -> None:
         callers = [pool.submit(call_grpc) for _ in range(2)]
         try:
             while ends < 3:
-                link.request("POST", "/v1/encrypt", json.dumps({"key": key}))
+                link.request("POST", "/v1/encrypt", json.dumps({"key": key, "plaintext": ""}))
                 response = link.getresponse()
                 assert "ciphertext" in json.load(response)
                 ends += response.will_close

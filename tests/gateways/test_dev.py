@@ -62,7 +62,8 @@ def test_start_warns_of_nothing(dev: Dev) -> None:
 
 
 def test_api(dev: Dev) -> None:
-    assert b"ciphertext" in post("localhost/v1/encrypt", {"key": "demo"}, "--unix-socket", dev.open("api"))
+    request = {"key": "demo", "plaintext": ""}
+    assert b"ciphertext" in post("localhost/v1/encrypt", request, "--unix-socket", dev.open("api"))
 
 
 def test_transit(dev: Dev) -> None:

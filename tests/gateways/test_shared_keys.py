@@ -31,7 +31,9 @@ def api(module_launch: Launcher) -> Api:
 def test_ciphertexts_stay_with_their_door(cluster: Cluster, api: Api, transit: Transit, purpose: str) -> None:
     key = cluster.create_key(purpose)
     with pytest.raises(RuntimeError, match="authentication failed"):
-        transit.write(f"decrypt/{key}", ciphertext="vault:v1:" + api("encrypt", key=key)["ciphertext"])
+        transit.write(
+            f"decrypt/{key}", ciphertext="vault:v1:" + api("encrypt", key=key, plaintext="")["ciphertext"]
+        )
     ciphertext = b64(payload(transit.write(f"encrypt/{key}", plaintext="YQ==")["ciphertext"]))
     assert api("decrypt", ciphertext=ciphertext)["error"] == "bad_ciphertext"
     for call in ("decrypt", "reencrypt"):
@@ -52,19 +54,19 @@ def test_grant_confines_signing_to_one_door(cluster: Cluster, api: Api, transit:
 
 def test_encryption_ends_with_the_grant(cluster: Cluster, api: Api) -> None:
     key = cluster.create_key()
-    assert api("encrypt", key=key)["ciphertext"]
+    assert api("encrypt", key=key, plaintext="")["ciphertext"]
     with cluster.grant_withdrawn(key):
-        eventually(lambda: api("encrypt", key=key)["error"] == "denied")
-    eventually(lambda: api("encrypt", key=key)["ciphertext"])
+        eventually(lambda: api("encrypt", key=key, plaintext="")["error"] == "denied")
+    eventually(lambda: api("encrypt", key=key, plaintext="")["ciphertext"])
 
 
 def test_aliases_are_refused_where_moves_strand_data(cluster: Cluster, api: Api, transit: Transit) -> None:
     for purpose in ("wrap", "derive"):
         cluster.operator("key", "describe", cluster.create_key(purpose), "--alias", f"moving-{purpose}")
-    assert "is an alias" in api("wrap", key="moving-wrap")["message"]
+    assert "is an alias" in api("wrap", key="moving-wrap", plaintext="")["message"]
     assert "is an alias" in api("derive", key="moving-derive", input="YQ==")["message"]
     with pytest.raises(RuntimeError, match="is an alias"):
         transit.write("encrypt/moving-wrap", plaintext="")
     with pytest.raises(RuntimeError, match="is an alias"):
         run(BIN / "quorate-gateway", "opentofu", "--home", cluster.home, "--key=moving-wrap", stdin=b"null")
-    assert api("encrypt", key="moving-wrap")["ciphertext"]
+    assert api("encrypt", key="moving-wrap", plaintext="")["ciphertext"]

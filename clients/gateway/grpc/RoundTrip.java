@@ -15,7 +15,8 @@ import quorate.gateway.v1.GatewayGrpc;
 public class RoundTrip {
     public static void main(String[] args) {
         var context = Map.of("app", "example");
-        var channel = ManagedChannelBuilder.forTarget(args[0]).usePlaintext().build();
+        // A proxy would read the plaintexts.
+        var channel = ManagedChannelBuilder.forTarget(args[0]).usePlaintext().proxyDetector(address -> null).build();
         try {
             var gateway = GatewayGrpc.newBlockingStub(channel);
             var encrypted = gateway.encrypt(EncryptRequest.newBuilder()
