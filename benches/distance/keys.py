@@ -91,7 +91,7 @@ def cold_uses(cluster: Cluster) -> dict[str, Action]:
     uses |= {what: command(f"encrypt --key {key}") for what, key in SEALINGS.items()}
     uses["encrypt to a public key"] = command("encrypt --key decrypt")
     uses |= {what: command(f"sign --key {key}") for what, key in SIGNINGS.items()}
-    uses["derive"] = command("derive --key derive --encoding hex")
+    uses["derive"] = command("derive --key derive --key-version 1 --encoding hex")
     (cluster.folder / "recipient").write_bytes(cluster.client("key show decrypt --age"))
     (cluster.folder / "identity").write_bytes(cluster.client("key show decrypt --age-identity"))
     uses["age -d"] = partial(cluster.run, "age -d -i identity", cluster.run("age -R recipient", b"x"))

@@ -102,7 +102,7 @@ client datakey --key files --context app=crm --count 3 >made/datakeys-files.json
 for key in vault spare closed leaving clockwork brief relic; do encrypt "$key" "$key"; done
 lines | client encrypt --key vault --jsonl --context app=crm >made/rows-vault.jsonl
 client datakey --key vault --context app=crm --count 3 >made/datakeys-vault.jsonl
-printf 'alice@example.org' | client derive --key ids --context app=crm --encoding hex >made/derived-v1.hex
+printf 'alice@example.org' | client derive --key ids --key-version 1 --context app=crm --encoding hex >made/derived-v1.hex
 sign() { for form in raw ssh minisign; do client sign --key "$1" --format $form made/plain.txt >"made/$1-$2.$form"; done; }
 sign release v1
 sign legacy v1
@@ -114,7 +114,7 @@ operator key rotate files
 encrypt files files-v2
 operator share reshare vault --committee 1,2,3 --threshold 2
 operator key rotate ids
-printf 'alice@example.org' | client derive --key ids --context app=crm --encoding hex >made/derived-v2.hex
+printf 'alice@example.org' | client derive --key ids --key-version 2 --context app=crm --encoding hex >made/derived-v2.hex
 operator key rotate release
 sign release v2
 operator key describe files --description 'What people keep' --tag env=prod --alias documents

@@ -73,7 +73,7 @@ def key(cluster: Cluster) -> str:
     """A key with three uses, of which the second has hostile text."""
     name = cluster.create_key("derive")
     for case in ("first", "poison\u202e\u200b", "last"):
-        cluster.client("derive", "--key", name, "--context", f"case={case}", stdin=b"x")
+        cluster.client("derive", "--key", name, "--key-version=1", "--context", f"case={case}", stdin=b"x")
     return name
 
 

@@ -128,15 +128,15 @@ def test_more_items_than_a_request_may_have_are_several(
     assert client.decrypt_batch([row] * 12)[0] == [b"same"] * 12
     assert [len(items) for items in link.carried] == [5, 5, 2]
     # One place is the check element's.
-    secrets, _ = client.derive_batch("ids", [b"x"] * 9)
+    secrets, _ = client.derive_batch("ids", [b"x"] * 9, version=1)
     assert len(set(secrets)) == 1 and [len(items) for items in link.carried[3:]] == [5, 5, 1]
 
 
 def test_a_batch_derives_what_its_inputs_derive_alone(fake: FakeCluster, link: Link) -> None:
     client = client_of(fake, link)
-    alone = [client.derive("ids", x, CONTEXT) for x in (b"a", b"b", b"a")]
+    alone = [client.derive("ids", x, CONTEXT, version=1) for x in (b"a", b"b", b"a")]
     before = len(link.carried)
-    assert client.derive_batch("ids", [b"a", b"b", b"a"], CONTEXT)[0] == alone
+    assert client.derive_batch("ids", [b"a", b"b", b"a"], CONTEXT, version=1)[0] == alone
     assert len(link.carried) == before + 1 and alone[0] == alone[2] != alone[1]
     seen = [item for items in link.carried for item in items]
     assert len(seen) == len(set(seen)), "no blinded element is ever seen twice"

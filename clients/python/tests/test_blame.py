@@ -53,7 +53,7 @@ class Scene:
             )
             assert opened == [SECRET]
         elif operation == "derive":
-            report = client.derive_batch("ids", [SECRET])[1]
+            report = client.derive_batch("ids", [SECRET], version=1)[1]
         elif operation == "sign":
             report = client.sign_batch("release", [SECRET])[1]
         else:

@@ -59,12 +59,12 @@ def test_there_and_back_with_nodes_gone(fake: FakeCluster) -> None:
     client = client_of(fake)
     sealed = client.encrypt("demo", b"hello", CONTEXT)
     assert client.decrypt(sealed, CONTEXT) == b"hello"
-    derived = client.derive("ids", b"alice", CONTEXT)
+    derived = client.derive("ids", b"alice", CONTEXT, version=1)
     fake.nodes[1].up = fake.nodes[3].up = False
     assert client.decrypt(sealed, CONTEXT) == b"hello"
-    assert client.derive("ids", b"alice", CONTEXT) == derived
-    assert client.derive("ids", b"alice") != derived != client.derive("ids", b"bob", CONTEXT)
-    batch, _ = client.derive_batch("ids", [b"bob", b"alice"], CONTEXT)
+    assert client.derive("ids", b"alice", CONTEXT, version=1) == derived
+    assert client.derive("ids", b"alice", version=1) != derived != client.derive("ids", b"bob", CONTEXT, version=1)
+    batch, _ = client.derive_batch("ids", [b"bob", b"alice"], CONTEXT, version=1)
     assert batch[1] == derived and len(derived) == 64
     fake.nodes[5].up = False
     with pytest.raises(NoQuorumError, match=r"2 of the 3 .* node-1 \(DE\) unreachable") as caught:
@@ -74,11 +74,11 @@ def test_there_and_back_with_nodes_gone(fake: FakeCluster) -> None:
 
 def test_shares_that_move_are_followed(fake: FakeCluster) -> None:
     client = client_of(fake)
-    sealed, derived = client.encrypt("demo", b"x"), client.derive("ids", b"x")
+    sealed, derived = client.encrypt("demo", b"x"), client.derive("ids", b"x", version=1)
     fake.move("demo", "decrypt")
     fake.move("ids", "derive")
     assert client.decrypt(sealed) == b"x"
-    assert client.derive("ids", b"x") == derived
+    assert client.derive("ids", b"x", version=1) == derived
     assert client.key("demo").epoch.number == 2000
     # The epoch in force never goes back, whoever says so; also not for another process.
     fake.newest.clear()
@@ -205,11 +205,11 @@ def test_a_key_does_one_thing(fake: FakeCluster) -> None:
         client.encrypt("ids", b"x")
     assert caught.value.exit_code == 3
     with pytest.raises(WrongPurposeError):
-        client.derive("demo", b"x")
+        client.derive("demo", b"x", version=1)
     with pytest.raises(UnknownKeyError):
-        client.derive("nothing", b"x")
+        client.derive("nothing", b"x", version=1)
     with pytest.raises(QuorateError, match="at most 65536"):
-        client.derive("ids", bytes(65_537))
+        client.derive("ids", bytes(65_537), version=1)
 
 
 # --- lying nodes -------------------------------------------------------------------------------
@@ -247,17 +247,17 @@ LIES = [wrong_partial, flipped_partial, identity_partial, non_canonical_partial,
 def test_a_lying_node_is_named_and_another_asked(fake: FakeCluster, lie: Callable) -> None:
     client = client_of(fake)
     sealed = client.encrypt("demo", b"hello")
-    derived = client.derive("ids", b"alice")
+    derived = client.derive("ids", b"alice", version=1)
     fake.nodes[2].lie = lie
     out = io.BytesIO()
     report = client.decrypt_stream(io.BytesIO(sealed), out)
     assert out.getvalue() == b"hello"
     assert report.liars == [2] and 2 not in report.nodes
-    secret, report = client.derive_batch("ids", [b"alice"])
+    secret, report = client.derive_batch("ids", [b"alice"], version=1)
     assert secret == [derived] and report.liars == [2] and 2 not in report.nodes
     for i in (1, 4):
         fake.nodes[i].lie = lie
-    for work in (lambda: client.decrypt(sealed), lambda: client.derive("ids", b"alice")):
+    for work in (lambda: client.decrypt(sealed), lambda: client.derive("ids", b"alice", version=1)):
         with pytest.raises(VerificationError, match=r"node-1 .*node-2 .*node-4 .*answered wrongly") as caught:
             work()
         assert caught.value.nodes == (1, 2, 4) and caught.value.exit_code == 5
@@ -278,7 +278,7 @@ def test_a_node_that_lies_only_when_nobody_asks_for_a_proof_is_named(fake: FakeC
 
 def test_a_proof_that_does_not_hold_or_is_missing_is_a_lie(fake: FakeCluster) -> None:
     client = client_of(fake)
-    sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice")
+    sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice", version=1)
 
     def bad_proof(said: Answering) -> None:
         if said.proof is not None:
@@ -292,7 +292,7 @@ def test_a_proof_that_does_not_hold_or_is_missing_is_a_lie(fake: FakeCluster) ->
         out = io.BytesIO()
         report = client.decrypt_stream(io.BytesIO(sealed), out)
         assert report.liars == [1, 2] and out.getvalue() == b"hello"
-        secret, report = client.derive_batch("ids", [b"alice"])
+        secret, report = client.derive_batch("ids", [b"alice"], version=1)
         assert report.liars == [1, 2] and secret == [derived]
 
 
@@ -303,7 +303,7 @@ def test_who_calls_a_good_item_invalid_lies(fake: FakeCluster) -> None:
     out = io.BytesIO()
     report = client.decrypt_stream(io.BytesIO(sealed), out)
     assert out.getvalue() == b"hello" and report.liars == [1]
-    assert client.derive_batch("ids", [b"x"])[1].liars == [1]
+    assert client.derive_batch("ids", [b"x"], version=1)[1].liars == [1]
 
 
 def test_refusals_count_if_signed_and_are_told(fake: FakeCluster) -> None:

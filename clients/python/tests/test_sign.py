@@ -499,7 +499,7 @@ def test_a_key_does_what_it_is_for_and_no_other_key_signs(fake: FakeCluster, lin
     with pytest.raises(WrongPurposeError):
         client.encrypt("release", b"m")
     with pytest.raises(WrongPurposeError):
-        client.derive("release", b"m")
+        client.derive("release", b"m", version=1)
     assert link.operations == [], "no node was asked"
     for node in fake.nodes.values():
         node.refuse = (2, None)

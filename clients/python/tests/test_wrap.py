@@ -455,7 +455,7 @@ def test_a_key_wraps_or_does_something_else(client: Client) -> None:
             with pytest.raises(WrongPurposeError, match="it cannot wrap"):
                 work(other)
     for attempt in (
-        lambda: client.derive("vault", SECRET),
+        lambda: client.derive("vault", SECRET, version=1),
         lambda: client.sign("vault", SECRET),
         lambda: client.verify("vault", SECRET, bytes(64)),
         lambda: client.encrypt("ids", SECRET),

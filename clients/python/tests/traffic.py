@@ -48,7 +48,7 @@ def wrap(client: Client, name: str, turn: int) -> None:
 def derive(client: Client, name: str, turn: int) -> None:
     oldest = client.derive(name, TEXT, version=1)
     assert first.setdefault(name, oldest) == oldest
-    one, other = client.derive_batch(name, [TEXT, TEXT])[0]
+    one, other = client.derive_batch(name, [TEXT, TEXT], version="newest")[0]
     assert one == other
 
 

@@ -80,6 +80,16 @@ impl Failure {
         Self::with_code(code::VERIFICATION, message)
     }
 
+    /// A signature is malformed or false. The error code is that of the SDK.
+    pub(crate) fn invalid_signature(message: impl fmt::Display) -> Self {
+        Self::verification(message).diagnosed(Diagnostic::new(&codes::INVALID_SIGNATURE))
+    }
+
+    /// The input is no ciphertext. The error code is that of the SDK.
+    pub(crate) fn invalid_ciphertext(message: impl fmt::Display) -> Self {
+        Self::verification(message).diagnosed(Diagnostic::new(&codes::INVALID_CIPHERTEXT))
+    }
+
     /// An I/O error on the file or stream named `what`.
     pub(crate) fn io(what: impl fmt::Display, error: &std::io::Error) -> Self {
         // Rust ignores SIGPIPE, so a reader that has gone shows up as this error.

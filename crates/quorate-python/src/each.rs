@@ -2,7 +2,7 @@
 
 use crate::{
     failure::Failure,
-    values::{Label, Named, Opened, Reading, Secret, decode, look_up, reader, target},
+    values::{Label, Named, Opened, Reading, Secret, decode, deriver, reader, target},
 };
 use quorate_sdk::{Client, Error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,7 @@ pub(crate) async fn reencrypt(
 
 pub(crate) async fn derive(client: &Client, items: &[(Named, Secret, Label)]) -> Vec<Opened> {
     let names = items.iter().map(|item| &item.0).collect();
-    let keys = &Found::new(client, names, |(name, version)| look_up(client, name, *version)).await;
+    let keys = &Found::new(client, names, |key| deriver(client, key)).await;
     let call = |at: usize| async move {
         let (key, input, label) = &items[at];
         let (derived, _) =

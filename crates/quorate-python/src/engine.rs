@@ -12,8 +12,8 @@ use crate::{
     signing::{Batch, rsa_message},
     streams,
     values::{
-        Label, Named, OaepFields, Opened, Reading, Secret, decode, encode, key_version, look_up,
-        nodes, reader, records, target,
+        Label, Named, OaepFields, Opened, Reading, Secret, decode, deriver, encode, key_version,
+        look_up, nodes, reader, records, target, versions_to_try,
     },
 };
 use pyo3::{exceptions::PyValueError, prelude::*};
@@ -96,6 +96,35 @@ impl Engine {
         let (name, version) = key;
         self.0.start(py, move |task| async move {
             Ok(records(&task.client.verification_key(&name, key_version(version)).await?))
+        })
+    }
+
+    /// Returns the version that signs, and whether it is retired.
+    fn signer_with_status(&self, py: Python<'_>, name: String) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let (key, status) = task.client.key_with_status(&name, None).await?;
+            Ok((records(&key), status.is_retired))
+        })
+    }
+
+    /// Returns the versions before the named one or, if `is_later`, after it.
+    fn other_versions(&self, py: Python<'_>, key: Named, is_later: bool) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            let known = look_up(&task.client, &name, version).await?;
+            let versions = match is_later {
+                true => task.client.later_versions(&known).await?,
+                false => task.client.earlier_versions(&known).await?,
+            };
+            Ok(versions.iter().map(records).collect::<Vec<_>>())
+        })
+    }
+
+    /// Returns a key's own name, and the versions that may have made a bare ciphertext.
+    fn versions_to_try(&self, py: Python<'_>, name: String) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let keys = versions_to_try(&task.client, &(name, None)).await?;
+            Ok(keys.iter().map(|k| (k.name().to_string(), k.version().get())).collect::<Vec<_>>())
         })
     }
 
@@ -302,12 +331,11 @@ impl Engine {
         ciphertext: Secret,
         label: Label,
     ) -> PyResult<Call> {
-        let (name, version) = key;
         self.0.start(py, move |task| async move {
             let (oaep, context) = (oaep.parse()?, decode(&label)?);
-            let key = look_up(&task.client, &name, version).await?;
-            let (plaintext, report) =
-                task.client.decrypt_oaep_with_report(&key, &oaep, &ciphertext.0, &context).await?;
+            let versions = versions_to_try(&task.client, &key).await?;
+            let (plaintext, report, _) =
+                task.client.decrypt_oaep_trying(&versions, &oaep, &ciphertext.0, &context).await?;
             Ok((vec![Secret(plaintext)], nodes(&report)))
         })
     }
@@ -319,9 +347,8 @@ impl Engine {
         inputs: Vec<Secret>,
         label: Label,
     ) -> PyResult<Call> {
-        let (name, version) = key;
         self.0.start(py, move |task| async move {
-            let (context, key) = (decode(&label)?, look_up(&task.client, &name, version).await?);
+            let (context, key) = (decode(&label)?, deriver(&task.client, &key).await?);
             let (derived, report) = task.client.derive_with_report(&key, &inputs, &context).await?;
             let secrets: Vec<_> =
                 derived.iter().map(|secret| Secret::new(secret.expose())).collect();

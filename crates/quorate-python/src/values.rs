@@ -127,6 +127,26 @@ pub(crate) async fn look_up(
     }
 }
 
+/// Looks up the key of a derivation. Python passes no version only if its caller asks for the newest.
+pub(crate) async fn deriver(client: &Client, (name, version): &Named) -> Result<Key, Error> {
+    match key_version(*version) {
+        Some(version) => client.derivation_key(name, version).await,
+        None => client.key_record(name).await,
+    }
+}
+
+/// Looks up the named version, or else all that may have made a bare ciphertext.
+pub(crate) async fn versions_to_try(
+    client: &Client,
+    (name, version): &Named,
+) -> Result<Vec<Key>, Error> {
+    let key = look_up(client, name, *version).await?;
+    match version {
+        Some(_) => Ok(vec![key]),
+        None => client.versions_to_try(key).await,
+    }
+}
+
 /// Looks up the key of an encryption. Only a handle names a version, and Python checks its state.
 pub(crate) async fn target(client: &Client, (name, version): &Named) -> Result<Key, Error> {
     match key_version(*version) {

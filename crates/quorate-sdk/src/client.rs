@@ -48,7 +48,7 @@ use std::{
 /// | [get data keys](#get-data-keys) | [`data_key`](Self::data_key), [`unwrap_data_key`](Self::unwrap_data_key) |
 /// | sign with [Ed25519](#sign-with-ed25519), [ECDSA](#sign-with-ecdsa) or [RSA](#decrypt-and-sign-with-rsa) | [`sign`](Self::sign), [`sign_ecdsa`](Self::sign_ecdsa), [`sign_rsa`](Self::sign_rsa) |
 /// | [sign for other crates](#sign-for-other-crates) | [`signer`](Self::signer) |
-/// | [derive secrets](#derive-secrets) | [`derive`](Self::derive) |
+/// | [derive secrets](#derive-secrets) | [`derive_version`](Self::derive_version) |
 /// | [wrap and unwrap](#wrap-and-unwrap) | [`wrap`](Self::wrap), [`unwrap`](Self::unwrap) |
 ///
 /// The less common tasks follow these: [signing versions](#find-the-versions-that-sign-and-verify),

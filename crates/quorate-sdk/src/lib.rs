@@ -14,14 +14,14 @@
 //! | process files of any size | [`Client::encrypt_stream`], [`Client::decrypt_stream`] |
 //! | process async streams | [`Client::encrypt_async_stream`], [`Client::decrypt_async_stream`] |
 //! | get keys for your own cipher | [`Client::data_key`], [`DataKeyCache`] |
-//! | sign with Ed25519 | [`Client::sign`], [`Key::verify_signature`] |
+//! | sign with Ed25519 | [`Client::sign`], [`Client::verify`] |
 //! | sign with ECDSA | [`Client::sign_ecdsa`], [`Key::verifying_key`] |
 //! | sign or decrypt with RSA | [`Client::sign_rsa`], [`Client::decrypt_oaep`], [`rsa`] |
 //! | sign through the traits of the `signature` crate | [`Client::signer`], [`signer`] |
 //! | sign files for SSH, git and minisign | [`Client::sign_ssh`], [`Client::sign_minisign`] |
 //! | issue JSON web tokens | [`Client::sign_jwt`] |
 //! | request and issue certificates | [`x509`] |
-//! | derive secrets from inputs that no node sees | [`Client::derive`], [`Client::derive_version`] |
+//! | derive secrets from inputs that no node sees | [`Client::derive_version`], [`Client::derive_version`] |
 //! | encrypt with only 32 bytes of overhead | [`Client::wrap`] |
 //! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
 //! | show who holds a key | [`Client::custody`], [`Client::canaries`] |

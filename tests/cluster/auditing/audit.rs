@@ -10,7 +10,7 @@ mod relay;
 mod tail;
 mod trail;
 
-use quorate_client::{Claims, Client, EncryptionContext, IdentityKey};
+use quorate_client::{Claims, Client, EncryptionContext, IdentityKey, KeyVersion};
 use quorate_node::{Config, kek};
 use quorate_tests::{Cluster, json, ok, stderr};
 use serde_json::{Value, json};
@@ -35,7 +35,7 @@ async fn honest_use_raises_no_alarm() {
         "operator-1",
         "share reshare ids --committee 1,2,3,4,5 --threshold 4 --acknowledge-fragile",
     ));
-    ok(&run(&cluster, "client", "derive --key ids --encoding hex"));
+    ok(&run(&cluster, "client", "derive --key ids --key-version 1 --encoding hex"));
     cluster.pass(SETTLED);
     let uses = query(&cluster, "operator-1", "--key ids --outcome granted --check");
     assert_eq!([&uses[0]["threshold"], &uses.last().unwrap()["threshold"]], [3, 4]);
@@ -65,7 +65,7 @@ fn query_for_decryptions_names_clients_and_includes_wrap_keys() {
         assert_eq!(ok(&run(&cluster, "client", &format!("decrypt {sealed}"))), "payroll");
     }
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
-    ok(&run(&cluster, "client", "derive --key ids --encoding hex"));
+    ok(&run(&cluster, "client", "derive --key ids --key-version 1 --encoding hex"));
 
     for (filter, operations) in [
         ("--operation decrypt", &["decrypt", "wrap", "wrap"][..]),
@@ -89,8 +89,16 @@ fn query_for_decryptions_names_clients_and_includes_wrap_keys() {
 /// Several processes share a journal, which also has the records of nonce draws.
 async fn use_with_journal(cluster: &Cluster) {
     let journal = cluster.home("client").join("journal");
-    let derive =
-        ["derive", "--key", "ids", "--encoding", "hex", "--journal", journal.to_str().unwrap()];
+    let derive = [
+        "derive",
+        "--key",
+        "ids",
+        "--key-version=1",
+        "--encoding",
+        "hex",
+        "--journal",
+        journal.to_str().unwrap(),
+    ];
     let processes = [(); 3].map(|()| cluster.start_quorate("client", &derive));
     for process in processes {
         ok(&process.wait_with_output().unwrap());
@@ -102,7 +110,11 @@ async fn use_with_journal(cluster: &Cluster) {
     }
     let claims = Claims::from_pairs([("legal.authority", "District court")]).unwrap();
     let context = EncryptionContext::from_pairs([("tenant", "b\n\x1b[2J")]).unwrap();
-    client.with_claims(claims).derive("ids", b"a", &context).await.unwrap();
+    client
+        .with_claims(claims)
+        .derive_version("ids", KeyVersion::FIRST, b"a", &context)
+        .await
+        .unwrap();
 
     let report = json(&run(cluster, "client", "--output json audit reconcile"));
     assert_eq!(report["result"], "clean", "{report}");
@@ -114,7 +126,13 @@ async fn use_with_journal(cluster: &Cluster) {
     // A file takes the place of the folder. `filters_select_uses` shows that nothing was sent.
     fs::write(cluster.home("taken"), "").unwrap();
     let blocked = Client::builder().home(cluster.home("client")).journal(cluster.home("taken"));
-    let error = blocked.build().unwrap().derive("ids", b"a", &context).await.err().unwrap();
+    let error = blocked
+        .build()
+        .unwrap()
+        .derive_version("ids", KeyVersion::FIRST, b"a", &context)
+        .await
+        .err()
+        .unwrap();
     assert!(error.to_string().contains("the journal cannot be written"), "{error}");
 }
 
@@ -160,7 +178,11 @@ fn owners_see_only_what_their_grants_cover(cluster: &Cluster) {
     ok(&cluster.operator(&["client", "add", card.lines().next().unwrap()]));
     ok(&run(cluster, "operator-1", "key grant ids --client tenant --context tenant=a"));
     for home in ["client", "tenant"] {
-        ok(&run(cluster, home, "derive --key ids --encoding hex --context tenant=a"));
+        ok(&run(
+            cluster,
+            home,
+            "derive --key ids --key-version 1 --encoding hex --context tenant=a",
+        ));
     }
     for filter in ["", "--direct", "--key ids"] {
         let uses = query(cluster, "tenant", filter);
@@ -175,7 +197,7 @@ fn owners_see_only_what_their_grants_cover(cluster: &Cluster) {
     ok(&run(cluster, "operator-1", "key ungrant ids --client tenant"));
     assert_eq!(query(cluster, "tenant", "").len(), 1, "only its own request remains");
 
-    assert!(is_denied("derive --key ids --encoding hex"));
+    assert!(is_denied("derive --key ids --key-version 1 --encoding hex"));
     let report = ending(5, &run(cluster, "client", "--output json audit reconcile"));
     assert_eq!(totals(&report), [0, 1, 0], "{report}");
     assert!(report["attempts"]["total"].as_u64() > Some(0), "{report}");
@@ -186,7 +208,7 @@ fn skewed_clocks_split_no_use(cluster: &Cluster) {
     for (node, by) in [("node-1", 9000), ("node-2", -9000), ("node-3", 9000)] {
         cluster.shift_clock(node, by);
     }
-    ok(&run(cluster, "client", "derive --key ids --encoding hex"));
+    ok(&run(cluster, "client", "derive --key ids --key-version 1 --encoding hex"));
     let used = query(cluster, "client", "--key ids").pop().unwrap();
     let time = used["time"].as_str().unwrap();
     let after = query(cluster, "client", &format!("--key ids --since {time}"));

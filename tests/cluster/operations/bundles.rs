@@ -5,7 +5,7 @@
 use crate::operations::ecdsa::run;
 use quorate_client::{
     Client, ClientBuilder, CoordinatorTransport, Deadline, EncryptionContext, Error, Fault, Home,
-    Key, Keyed, ToDecrypt, ToReencrypt,
+    Key, KeyVersion, Keyed, ToDecrypt, ToReencrypt,
     transport::{BoxFuture, Details, Question, Replies, Transport},
 };
 use quorate_rpc::v1::{Bundle, BundleResponse};
@@ -143,7 +143,7 @@ async fn relayed_by(cluster: &Cluster, builder: ClientBuilder) -> (Client, Arc<R
     let relay = Arc::new(Relay(all.remove(0), Mutex::default(), Barrier::new(2)));
     let builder = builder.home(cluster.home("client")).timeout(Duration::from_secs(60));
     let client = builder.transport(relay.clone()).build().unwrap();
-    client.derive("ids", b"first", &row("first")).await.unwrap();
+    client.derive_version("ids", KeyVersion::FIRST, b"first", &row("first")).await.unwrap();
     relay.turn(Conduct::Honest);
     (client, relay)
 }
@@ -235,7 +235,8 @@ async fn a_page_travels_in_full_bundles_and_equals_single_calls() {
     let inputs = Page::of(&client, &["ids"], 3).await;
     for (derived, item) in client.derive_each(&inputs.items()).await.into_iter().zip(inputs.items())
     {
-        let alone = client.derive("ids", item.data, item.context).await.unwrap();
+        let alone =
+            client.derive_version("ids", KeyVersion::FIRST, item.data, item.context).await.unwrap();
         assert_eq!(derived.unwrap().expose(), alone.expose());
     }
 }

@@ -10,7 +10,8 @@ fn code(out: &Output) -> Option<i32> {
 }
 
 fn derive(cluster: &Cluster, args: &[&str], input: &[u8]) -> Vec<u8> {
-    let out = cluster.client(&[&["derive", "--key", "ids"], args].concat(), input);
+    let out =
+        cluster.client(&[&["derive", "--key", "ids", "--key-version=1"], args].concat(), input);
     assert_eq!(code(&out), Some(0), "{}", stderr(&out));
     out.stdout
 }
@@ -35,7 +36,7 @@ fn derived_secret_survives_node_loss_and_refresh() {
     assert!(cluster.stop(4).success());
     assert_eq!(derive(&cluster, &[], INPUT), secret);
     cluster.kill(2);
-    let out = cluster.client(&["derive", "--key", "ids"], INPUT);
+    let out = cluster.client(&["derive", "--key", "ids", "--key-version=1"], INPUT);
     assert_eq!(code(&out), Some(4), "{}", stderr(&out));
     assert!(out.stdout.is_empty());
     [1, 2, 4].into_iter().for_each(|index| cluster.start_node(index));
@@ -66,7 +67,6 @@ fn secret_is_written_in_the_requested_encoding() {
     let hex: String = secret.iter().map(|b| format!("{b:02x}")).collect();
     assert_eq!(derive(&cluster, &["--encoding", "hex"], INPUT), format!("{hex}\n").as_bytes());
     assert_eq!(derive(&cluster, &["--encoding", "base64"], INPUT).len(), 89);
-    assert_eq!(derive(&cluster, &["--key-version", "1"], INPUT), secret);
 
     let (from, to) = (cluster.home("client").join("in"), cluster.home("client").join("out"));
     fs::write(&from, INPUT).unwrap();
@@ -81,7 +81,7 @@ fn secret_is_written_in_the_requested_encoding() {
     assert_eq!(derive(&cluster, &["--context", "app=a"], INPUT), app);
 
     derive(&cluster, &[], &[7; 65_536]);
-    let out = cluster.client(&["derive", "--key", "ids"], &[7; 65_537]);
+    let out = cluster.client(&["derive", "--key", "ids", "--key-version=1"], &[7; 65_537]);
     assert_eq!(code(&out), Some(2), "{}", stderr(&out));
     let out = cluster.client(&["derive", "--key", "ids", "--key-version", "2"], INPUT);
     assert_eq!(code(&out), Some(1), "{}", stderr(&out));
@@ -99,7 +99,7 @@ fn derivation_needs_the_purpose_and_a_grant() {
         assert_eq!(code(&out), Some(3), "{}", stderr(&out));
         assert!(out.stdout.is_empty() && stderr(&out).contains(says), "{}", stderr(&out));
     };
-    refused(&["derive", "--key", "demo"], "cannot derive");
+    refused(&["derive", "--key", "demo", "--key-version=1"], "cannot derive");
     refused(&["encrypt", "--key", "ids"], "cannot decrypt");
     assert_eq!(cluster.decrypt(&sealed).stdout, b"mine");
     let shown = cluster.client(&["key", "show", "ids"], b"").stdout;
@@ -115,7 +115,7 @@ fn derivation_needs_the_purpose_and_a_grant() {
     let key = line.lines().next().unwrap().to_owned();
     let out = cluster.operator(&["client", "add", "mallory", &key]);
     assert!(out.status.success(), "{}", stderr(&out));
-    let out = run(&stranger, &["derive", "--key", "ids"], INPUT);
+    let out = run(&stranger, &["derive", "--key", "ids", "--key-version=1"], INPUT);
     assert_eq!(code(&out), Some(3), "{}", stderr(&out));
     assert!(stderr(&out).contains("not granted") && out.stdout.is_empty(), "{}", stderr(&out));
 }

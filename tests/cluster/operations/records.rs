@@ -78,9 +78,10 @@ fn lines_have_their_own_keys_contexts_and_errors() {
 
     let inputs =
         ["1", "2"].map(|row| json!({"input": "YQ==", "key": "ids", "context": {"r": row}}));
-    let derived = convert(&cluster, "derive --jsonl", &inputs, 0);
+    let derived = convert(&cluster, "derive --jsonl --key-version 1", &inputs, 0);
     let alone = [json!({"input": "YQ=="})];
-    let alone = convert(&cluster, "derive --jsonl --key ids --context r=2", &alone, 0);
+    let alone =
+        convert(&cluster, "derive --jsonl --key ids --key-version 1 --context r=2", &alone, 0);
     assert_eq!(derived[1]["secret"], alone[0]["secret"]);
 
     for line in [&derived[1], &alone[0]] {

@@ -393,7 +393,7 @@ fn signing_checks_purpose_and_message_length() {
     };
     refused(&["sign", "--key", "demo"], "cannot sign");
     refused(&["encrypt", "--key", "release"], "cannot decrypt");
-    refused(&["derive", "--key", "release"], "cannot derive");
+    refused(&["derive", "--key", "release", "--key-version=1"], "cannot derive");
     let out = cluster.client(&["key", "show", "demo", "--pem"], b"");
     assert_eq!(code(&out), Some(1), "{}", stderr(&out));
     let shown = ok(cluster.client(&["key", "show", "release"], b""));

@@ -108,7 +108,7 @@ fn data_keys_decrypt_and_ciphertexts_change_keys() {
         assert!(out.stdout.is_empty() && stderr(&out).contains(says), "{}", stderr(&out));
     };
     refused(&["encrypt", "--symmetric", "--key", "demo"], 2, "--purpose wrap");
-    refused(&["derive", "--key", "vault"], 3, "cannot derive");
+    refused(&["derive", "--key", "vault", "--key-version=1"], 3, "cannot derive");
 }
 
 #[test]
@@ -156,8 +156,13 @@ fn every_operation_takes_json_lines() {
         assert_eq!(std::fs::read(&file).unwrap(), out.stdout);
     }
 
-    let derived = lines(&done(&cluster, &["derive", "--jsonl", "--key", "ids"], &input("input")));
-    let alone = done(&cluster, &["derive", "--key", "ids", "--encoding", "raw"], b"bob");
+    let derived = lines(&done(
+        &cluster,
+        &["derive", "--jsonl", "--key", "ids", "--key-version=1"],
+        &input("input"),
+    ));
+    let alone =
+        done(&cluster, &["derive", "--key", "ids", "--key-version=1", "--encoding", "raw"], b"bob");
     assert_eq!(field(&derived[1], "secret"), alone);
 
     let mut signed =

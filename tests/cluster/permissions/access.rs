@@ -44,7 +44,9 @@ fn what_ended_grants_closed_opens_again() {
     ok(&cluster.operator(&["key", "create", "forever", "--purpose=decrypt", "--client=client"]));
     let (sealed, kept) =
         (cluster.encrypt("files", PLAINTEXT), cluster.encrypt("forever", PLAINTEXT));
-    let secret = ok(&cluster.client(&["derive", "--key", "ids", "--encoding", "hex"], b"a"));
+    let secret =
+        ok(&cluster
+            .client(&["derive", "--key", "ids", "--key-version=1", "--encoding", "hex"], b"a"));
     ok(&cluster.operator(&["key", "rotate", "files"]));
     // A month before the end whoever encrypts is told, and no earlier.
     assert_eq!(stderr(&cluster.client(&["encrypt", "--key", "files"], PLAINTEXT)), "");
@@ -63,7 +65,7 @@ fn what_ended_grants_closed_opens_again() {
     for (command, key, input) in [
         (&["decrypt"][..], "files", &sealed[..]),
         (&["sign", "--key", "release"][..], "release", b"a"),
-        (&["derive", "--key", "ids", "--encoding", "hex"][..], "ids", b"a"),
+        (&["derive", "--key", "ids", "--key-version=1", "--encoding", "hex"][..], "ids", b"a"),
     ] {
         let text = refused(&cluster.client(command, input));
         assert!(
@@ -74,7 +76,9 @@ fn what_ended_grants_closed_opens_again() {
         ok(&cluster.client(command, input));
     }
     opens(&cluster, "client", &sealed);
-    let again = ok(&cluster.client(&["derive", "--key", "ids", "--encoding", "hex"], b"a"));
+    let again =
+        ok(&cluster
+            .client(&["derive", "--key", "ids", "--key-version=1", "--encoding", "hex"], b"a"));
     assert_eq!(again, secret);
     let shown = json(&cluster.client(&["--output", "json", "key", "access", "files"], &[]));
     assert_eq!(shown["grants"][0]["client"], "client");

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_client::{
-    AskApproval, Client, EncryptionContext, Unapproved, Why,
+    AskApproval, Client, EncryptionContext, KeyVersion, Unapproved, Why,
     board::Inbox,
     ecdsa::Input,
     operator::{Operator, Via},
@@ -119,11 +119,15 @@ async fn programs_wait_for_approvals(cluster: &Cluster, wrapped: &[u8]) {
         }))
     };
     let context = EncryptionContext::default();
-    let rejected = asking(false).derive("ids", b"ada", &context).await.err().unwrap();
+    let rejected = asking(false)
+        .derive_version("ids", KeyVersion::FIRST, b"ada", &context)
+        .await
+        .err()
+        .unwrap();
     assert_eq!(rejected.unmet(), Some(Why::Approval(Unapproved::Rejected)));
     let approved = asking(true);
     let (derived, unwrapped) = tokio::join!(
-        Box::pin(approved.derive("ids", b"ada", &context)),
+        Box::pin(approved.derive_version("ids", KeyVersion::FIRST, b"ada", &context)),
         Box::pin(approved.decrypt(wrapped, &context))
     );
     derived.unwrap();

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::membership::renewal::{administer, prepare};
-use quorate_client::{Client, EncryptionContext, Error};
+use quorate_client::{Client, EncryptionContext, Error, KeyVersion};
 use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use serde_json::Value;
 use std::{
@@ -27,7 +27,11 @@ async fn refusals_beyond_a_budget_are_counted() {
     for (home, times) in machines.iter().map(|home| (&home[..], 17)).chain([("pest", 136)]) {
         let client = Client::open(cluster.home(home)).unwrap();
         for _ in 0..times {
-            let error = client.derive("ids", b"a", &large_context()).await.err().unwrap();
+            let error = client
+                .derive_version("ids", KeyVersion::FIRST, b"a", &large_context())
+                .await
+                .err()
+                .unwrap();
             assert!(matches!(error, Error::Refused { .. }), "{error}");
         }
     }
@@ -99,9 +103,12 @@ async fn queries_find_archived_uses() {
     cluster.stop(3);
     fs::create_dir(cluster.home("client").join("journal")).unwrap();
     let client = Client::open(cluster.home("client")).unwrap();
-    client.derive("rare", b"a", &EncryptionContext::default()).await.unwrap();
+    client
+        .derive_version("rare", KeyVersion::FIRST, b"a", &EncryptionContext::default())
+        .await
+        .unwrap();
     for _ in 0..USES {
-        client.derive("ids", b"a", &large_context()).await.unwrap();
+        client.derive_version("ids", KeyVersion::FIRST, b"a", &large_context()).await.unwrap();
     }
     cluster.start_node(3);
     cluster.wait_until_serving();
@@ -153,7 +160,7 @@ async fn former_logs_leave_the_home_within_the_budget() {
     (3..=4).for_each(|node| _ = cluster.stop(node));
     let client = Client::open(cluster.home("client")).unwrap();
     for _ in 0..USES / 2 {
-        client.derive("ids", b"a", &large_context()).await.unwrap();
+        client.derive_version("ids", KeyVersion::FIRST, b"a", &large_context()).await.unwrap();
     }
     (3..=4).for_each(|node| cluster.start_node(node));
     cluster.wait_until_serving();
@@ -290,6 +297,6 @@ fn run(cluster: &Cluster, home: &str, words: &str) -> Output {
     cluster.quorate(home, &words.split_whitespace().collect::<Vec<_>>(), b"")
 }
 
-const DERIVE: &str = "derive --key ids --encoding hex";
+const DERIVE: &str = "derive --key ids --key-version 1 --encoding hex";
 /// Enough large entries to fill two bundles.
 const USES: usize = 600;

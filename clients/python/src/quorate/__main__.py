@@ -8,8 +8,10 @@ import hashlib
 import os
 import stat
 import sys
+from functools import partial
 from typing import BinaryIO, cast
 
+from ._versions import Check, Version
 from .asking import Report
 from .certificate import Key
 from .client import Client
@@ -32,6 +34,10 @@ def _context(pairs: list[str]) -> dict[str, str]:
     return context
 
 
+def _version(text: str) -> Version:
+    return "newest" if text == "newest" else int(text)
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m quorate", description=__doc__)
     parser.add_argument("--home", default=os.environ.get("QUORATE_HOME"), help="home directory of a client")
@@ -48,13 +54,18 @@ def _parser() -> argparse.ArgumentParser:
         command = commands.add_parser(name, help=what)
         if name != "verify":
             command.add_argument("--context", action="append", default=[], metavar="NAME=VALUE")
-        if name != "decrypt":
+        if name == "decrypt":
+            command.add_argument("--key", help="refuse a ciphertext of another key")
+        else:
             command.add_argument("--key", required=True, help="the key's name")
-        if name in ("decrypt", "reencrypt"):
+        if name == "reencrypt":
             command.add_argument("--require-key", metavar="NAME", help="refuse a ciphertext of another key")
-        if name in ("derive", "sign", "verify"):
-            command.add_argument("--key-version", type=int, help="default: the newest")
+        if name == "derive":
+            about = "each version derives different secrets; 1 if the key was never rotated"
+            command.add_argument("--key-version", type=_version, required=True, metavar="N|newest", help=about)
         if name in ("sign", "verify"):
+            default = "the one that signs" if name == "sign" else "any enabled one"
+            command.add_argument("--key-version", type=int, help=f"default: {default}")
             command.add_argument("--hash", choices=HASHES, help="for an RSA key (default sha256)")
             command.add_argument("--padding", choices=PADDINGS, help="for an RSA key (default pkcs1)")
         if name == "reencrypt":
@@ -108,7 +119,7 @@ def _run(options: argparse.Namespace, client: Client) -> None:
     if options.command == "encrypt":
         report = client.encrypt_stream(options.key, stdin, stdout, context)
     elif options.command == "decrypt":
-        report = client.decrypt_stream(stdin, stdout, context, key=options.require_key)
+        report = client.decrypt_stream(stdin, stdout, context, key=options.key)
     elif options.command == "reencrypt":
         to = context if options.to_context is None else _context(options.to_context)
         report = client.reencrypt_stream(
@@ -145,14 +156,25 @@ def _sign(options: argparse.Namespace, client: Client, context: dict[str, str]) 
 
 
 def _verify(options: argparse.Namespace, client: Client, signature: bytes) -> None:
-    key = client.verification_key(options.key, options.key_version)
+    check: Check | None = None
+
+    def verify(key: Key) -> None:
+        nonlocal check
+        # The first version shows the algorithm, and stdin can be read only once.
+        check = check or _read_signed(options, key, signature)
+        check(key)
+
+    client._find_signer(options.key, options.key_version, verify)
+
+
+def _read_signed(options: argparse.Namespace, key: Key, signature: bytes) -> Check:
     if message := _rsa_message(options, key):
-        key.verify_rsa(message, signature, any_salt=True)
-    elif key.ecdsa_public_key is None:
-        key.verify_signature(_read_stdin(MAX_MESSAGE + 1), signature)
-    else:
-        # A message that was signed by its digest can have any length.
-        key.verify_ecdsa_digest(_digest_of_stdin("sha256"), EcdsaSignature.from_der(signature))
+        return partial(Key.verify_rsa, message=message, signature=signature, any_salt=True)
+    if key.ecdsa_public_key is None:
+        return partial(Key.verify_signature, message=_read_stdin(MAX_MESSAGE + 1), signature=signature)
+    # A message that was signed by its digest can have any length.
+    digest = _digest_of_stdin("sha256")
+    return partial(Key.verify_ecdsa_digest, digest=digest, signature=EcdsaSignature.from_der(signature))
 
 
 def _rsa_message(options: argparse.Namespace, key: Key) -> RsaMessage | None:

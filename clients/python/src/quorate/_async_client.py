@@ -13,6 +13,7 @@ from ._data_key_cache import MAX_ENTRIES, AsyncDataKeyCache
 from ._engine import default_engine, lacks
 from ._operations import AsyncMandated, Context, _Operations
 from ._session import APPROVAL_LIFE, AskedUse
+from ._versions import Version
 from ._waiting import InLoop
 from .asking import Report
 from .certificate import Key
@@ -155,16 +156,14 @@ class AsyncClient(_Operations):
     ) -> AsyncDataKeyCache:
         return AsyncDataKeyCache(self._session, max_age, max_uses, max_entries)
 
-    async def derive(
-        self, key: str, data: bytes, context: Context = None, *, version: int | None = None
-    ) -> bytes:
+    async def derive(self, key: str, data: bytes, context: Context = None, *, version: Version) -> bytes:
         return (await self.derive_batch(key, [data], context, version=version))[0][0]
 
     async def sign(self, key: str, message: bytes, *, version: int | None = None) -> bytes:
         return (await self.sign_batch(key, [message], version=version))[0][0]
 
-    async def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> None:
-        (await self.verification_key(key, version)).verify_signature(message, signature)
+    async def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> int:
+        return await self._find_signer(key, version, lambda public: public.verify_signature(message, signature))
 
     async def sign_ecdsa(self, key: str, message: bytes, *, version: int | None = None) -> EcdsaSignature:
         return (await self.sign_ecdsa_batch(key, [message], version=version))[0][0]
@@ -176,16 +175,16 @@ class AsyncClient(_Operations):
 
     async def verify_ecdsa(
         self, key: str, message: bytes, signature: EcdsaSignature, *, version: int | None = None
-    ) -> None:
-        (await self.verification_key(key, version)).verify_ecdsa(message, signature)
+    ) -> int:
+        return await self._find_signer(key, version, lambda public: public.verify_ecdsa(message, signature))
 
     async def sign_rsa(self, key: str, message: bytes | RsaMessage, *, version: int | None = None) -> bytes:
         return (await self.sign_rsa_batch(key, [message], version=version))[0][0]
 
     async def verify_rsa(
         self, key: str, message: bytes | RsaMessage, signature: bytes, *, version: int | None = None
-    ) -> None:
-        (await self.verification_key(key, version)).verify_rsa(message, signature)
+    ) -> int:
+        return await self._find_signer(key, version, lambda public: public.verify_rsa(message, signature))
 
     async def decrypt_oaep(
         self,

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, SupportsInt, TypeVar, cast
 
 from ._engine import start
 from ._session import Session, failure
+from ._versions import Check, Version, derivation_number, first_signer, merge, mismatch, retired, unopened
 from .access import Access, Grant, Grantee
 from .asking import Report
 from .certificate import Key
@@ -42,8 +43,8 @@ ToDecrypt = tuple[bytes, Context] | tuple[bytes, Context, str | None]
 ToReencrypt = (
     tuple[bytes, Context, str | Key, Context] | tuple[bytes, Context, str | Key, Context, str | None]
 )
-#: A key, an input, a context, and perhaps a version.
-ToDerive = tuple[str, bytes, Context] | tuple[str, bytes, Context, int | None]
+#: A key, an input, a context and a version.
+ToDerive = tuple[str, bytes, Context, Version]
 
 
 class _Operations:
@@ -71,6 +72,24 @@ class _Operations:
 
     async def verification_key(self, name: str, version: int | None = None) -> Key:
         return await self._session.key(self._engine.verification_key(_named(name, version)))
+
+    async def _find_signer(self, name: str, version: int | None, check: Check) -> int:
+        if version is not None:
+            key = await self.verification_key(name, version)
+            check(key)
+            return key.version
+        session = self._session
+        records, is_retired = await session.result(self._engine.signer_with_status(check_key_name(name)))
+        key = session.read_key(records)
+        if (error := mismatch(check, key)) is None:
+            if is_retired:
+                raise retired(key)
+            return key.version
+        for is_later in (False, True):
+            others = await session.result(self._engine.other_versions((key.name, key.version), is_later))
+            if signer := first_signer(check, map(session.read_key, reversed(others))):
+                return (await self.verification_key(signer.name, signer.version)).version
+        raise error
 
     async def list_keys(self) -> list[KeySummary]:
         listed = json.loads(await self._session.result(self._engine.list_keys()))
@@ -140,7 +159,19 @@ class _Operations:
     ) -> tuple[Opened, Report]:
         label = encode_context(context)
         pairs = [(_ciphertext(wrapped), other) for wrapped, other in items]
-        return await self._opened(self._engine.unwrap_batch(_named(key, version), pairs, label))
+        first, *others = (
+            await self._session.result(self._engine.versions_to_try(check_key_name(key)))
+            if version is None
+            else [_named(key, version)]
+        )
+        opened, report = await self._opened(self._engine.unwrap_batch(first, pairs, label))
+        for named in others:
+            if not (left := [pairs[at] for at in unopened(opened)]):
+                break
+            further, took = await self._opened(self._engine.unwrap_batch(named, left, label))
+            merge(opened, further)
+            report.add(took)
+        return opened, report
 
     async def decrypt(self, ciphertext: bytes, context: Context = None, *, key: str | None = None) -> bytes:
         return await self._session.result(self._engine.decrypt(ciphertext, _reading(context, key)))
@@ -158,10 +189,11 @@ class _Operations:
         return await self._opened(self._engine.decrypt_batch(given, _reading(context, key)))
 
     async def derive_batch(
-        self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: int | None = None
+        self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: Version
     ) -> tuple[list[bytes], Report]:
         label, given = encode_context(context), list(map(_check_input, inputs))
-        return await self._made(self._engine.derive_batch(_named(key, version), given, label))
+        named = _named(key, derivation_number(version))
+        return await self._made(self._engine.derive_batch(named, given, label))
 
     async def encrypt_each(self, items: Iterable[tuple[str | Key, bytes, Context]]) -> Results:
         def convert(key: str | Key, plaintext: bytes, context: Context) -> tuple[_Named, bytes, bytes]:
@@ -187,9 +219,10 @@ class _Operations:
 
     async def derive_each(self, items: Iterable[ToDerive]) -> Results:
         def convert(
-            key: str, data: bytes, context: Context, version: int | None = None
+            key: str, data: bytes, context: Context, version: Version | None = None
         ) -> tuple[_Named, bytes, bytes]:
-            return _key(key, version), _check_input(_data(data, "the input")), _label(context)
+            named = _key(key, derivation_number(version))
+            return named, _check_input(_data(data, "the input")), _label(context)
 
         return await self._for_each(self._engine.derive_each, convert, items)
 

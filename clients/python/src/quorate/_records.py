@@ -48,5 +48,5 @@ class _Records:
         return complete(self._for_records().data_key_each(items))
 
     def derive_each(self, items: Iterable[ToDerive]) -> Results:
-        """Derives from each `(key, data, context)` or `(key, data, context, version)`, as `derive` does."""
+        """Derives from each `(key, data, context, version)`, as `derive` does."""
         return complete(self._for_records().derive_each(items))

@@ -110,7 +110,10 @@ class Session:
         return known
 
     async def key(self, call: Call[_Records]) -> Key:
-        birth, newest, sender, failed, warning = await self.result(call)
+        return self.read_key(await self.result(call))
+
+    def read_key(self, records: _Records) -> Key:
+        birth, newest, sender, failed, warning = records
         refusal = None if failed is None else cast(errors.RefusedError, failure(failed))
         return _key(self.cluster, birth, newest, sender)._with_verdict(refusal, warning)
 

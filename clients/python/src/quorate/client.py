@@ -16,9 +16,10 @@ import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
+from itertools import takewhile
 from typing import Any, BinaryIO, Self, TypeVar
 
-from . import _ahead, _deletion, jws, sealing, stream
+from . import _ahead, _deletion, _versions, jws, sealing, stream
 from ._data_key_cache import MAX_ENTRIES, AsyncDataKeyCache, DataKeyCache
 from ._engine import Engine, default_engine, lacks, needs_pure, on_either_engine
 from ._operations import AsyncMandated, _Operations
@@ -26,6 +27,7 @@ from ._outage import Outage
 from ._records import _Records
 from ._session import APPROVAL_LIFE, AskedUse, Session, log
 from ._settings import find_journal, replaced_parts
+from ._versions import Check, Version
 from .answers import AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
 from .board import Board
@@ -49,7 +51,6 @@ from .errors import (
     QuorateError,
     RefusedError,
     RosterError,
-    SignatureError,
     UnknownKeyError,
     UnknownRosterError,
     VerificationError,
@@ -508,6 +509,47 @@ class Client(_Records):
 
         It takes one round trip. If the cluster does not answer, the last state that the client saw decides.
         """
+        key, is_retired = self._key_with_status(name, version)
+        if is_retired:
+            raise _versions.retired(key)
+        return key
+
+    @on_either_engine
+    def _find_signer(self, name: str, version: int | None, check: Check) -> int:
+        """Verifies under the named version, or else under any enabled one. Returns the one that has signed."""
+        if version is not None:
+            key = self.verification_key(name, version)
+            check(key)
+            return key.version
+        key, is_retired = self._key_with_status(name, None)
+        if (error := _versions.mismatch(check, key)) is None:
+            if is_retired:
+                raise _versions.retired(key)
+            return key.version
+        signer = _versions.first_signer(check, self._older(key))
+        signer = signer or _versions.first_signer(check, self._later(key))
+        if signer is None:
+            raise error
+        return self.verification_key(signer.name, signer.version).version
+
+    def _later(self, key: Key) -> Iterator[Key]:
+        """Yields the versions after this one, past a coordinator's cache. In an outage the pins stand in."""
+        newest = self._last_key(key.name, None) or key
+        if not self._outage.covers(key.name):
+            with contextlib.suppress(PartyError):
+                newest = self._fetch(key.name, None, fresh=True)
+        yield from takewhile(lambda one: one.version > key.version, (newest, *self._older(newest)))
+
+    def _versions_to_try(self, name: str) -> list[Key]:
+        """Returns the enabled versions from the newest down, or else the newest, which nodes refuse."""
+        newest = self.key(name)
+        if newest.version == 1:
+            return [newest]
+        state = self._last_state(newest.name)
+        return [key for key in (newest, *self._older(newest)) if not state.is_retired(key.version)] or [newest]
+
+    def _key_with_status(self, name: str, version: int | None) -> tuple[Key, bool]:
+        """Returns a version (default: the one that signs), and whether it is retired."""
         began = time.monotonic()
         with self._asking_ahead(check_key_name(name), version, PURPOSES.values()):
             key = self.key(name, version)
@@ -519,11 +561,7 @@ class Client(_Records):
         state = self._states.pinned_state(key.name) if shown is None else shown.state(key.name)
         if version is None:
             key = self._signer(key, state)
-        if state.is_retired(key.version):
-            raise SignatureError(
-                f"key {key.name} version {key.version} is disabled or scheduled for deletion"
-            )
-        return key
+        return key, state.is_retired(key.version)
 
     @on_either_engine
     def list_keys(self) -> list[KeySummary]:
@@ -865,7 +903,7 @@ class Client(_Records):
         """Wraps up to 64 KiB under a version (default: the newest) of a key that wraps.
 
         The result is 32 bytes longer than the plaintext, and names neither key nor version. Only the same
-        version unwraps it, so pass `version` and store it, or the result does not open after a rotation.
+        version unwraps it, so pass `version` and store it, or `unwrap` has to search after a rotation.
         `other_data` is authenticated but not encrypted, and no node sees it.
         """
         return self.wrap_batch(key, [(plaintext, other_data)], context, version=version)[0][0]
@@ -902,7 +940,10 @@ class Client(_Records):
         other_data: bytes = b"",
         version: int | None = None,
     ) -> bytes:
-        """Unwraps what `wrap` made, under the version that it was wrapped under (default: the newest)."""
+        """Unwraps what `wrap` made, under the version that it was wrapped under.
+
+        Without `version` it tries the enabled ones, from the newest down. Nodes count each try as a use.
+        """
         ((opened,), _) = self.unwrap_batch(key, [(wrapped, other_data)], context, version=version)
         if isinstance(opened, CiphertextError):
             raise opened
@@ -924,7 +965,17 @@ class Client(_Records):
         """
         label = encode_context(context)
         given = [(wrapped, bytes(memoryview(other))) for wrapped, other in items]
-        public = self.key(key, version)
+        first, *others = self._versions_to_try(key) if version is None else [self.key(key, version)]
+        opened, report = self._unwrap(first, given, label)
+        for public in others:
+            if not (left := [given[at] for at in _versions.unopened(opened)]):
+                break
+            further, took = self._unwrap(public, left, label)
+            _versions.merge(opened, further)
+            report.add(took)
+        return opened, report
+
+    def _unwrap(self, public: Key, given: list[tuple[bytes, bytes]], label: bytes) -> tuple[Opened, Report]:
         public.must_allow("wrap")
         split = [_or_error(partial(split_wrapped, wrapped)) for wrapped, _ in given]
         bare = [(*one, other) for one, (_, other) in zip(split, given, strict=True) if isinstance(one, tuple)]
@@ -1103,21 +1154,24 @@ class Client(_Records):
 
     # --- derivation ----------------------------------------------------------------------------
 
-    def derive(self, key: str, data: bytes, context: Context = None, *, version: int | None = None) -> bytes:
+    def derive(self, key: str, data: bytes, context: Context = None, *, version: Version) -> bytes:
         """Derives a 64-byte secret from an input that no node sees.
 
-        A version always gives the same secret. The default is the newest, so name a `version` for a secret
-        that must outlast a rotation.
+        A version always gives the same secret. It needs the key's own name, since an alias can move. With
+        `version="newest"`, the secret changes at every rotation.
         """
         return self.derive_batch(key, [data], context, version=version)[0][0]
 
     @on_either_engine
     def derive_batch(
-        self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: int | None = None
+        self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: Version
     ) -> tuple[list[bytes], Report]:
         """Derives many secrets under one context, all or none. Returns them in order, with a report."""
         label = encode_context(context)
-        public = self.key(key, version)
+        number = _versions.derivation_number(version)
+        public = self.key(key, number)
+        if number is not None:
+            _versions.refuse_alias(key, public)
         public.must_allow("derive")
         hashed = [private_input(label, data) for data in inputs]
         # The check element takes the place of one item.
@@ -1201,12 +1255,12 @@ class Client(_Records):
             some = min(count - drawn, MAX_NONCES)
             self._work(public, partial(draw_ahead, pool=self._nonces, count=some))
 
-    def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> None:
-        """Verifies a signature under a key version that is not retired. Raises `SignatureError`.
+    def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> int:
+        """Verifies a signature, and returns the version that has made it. Raises `SignatureError`.
 
-        The default is the version that signs now, so a signature from before a rotation needs its `version`.
+        Every version counts that is not retired, unless `version` names the only one.
         """
-        self.verification_key(key, version).verify_signature(message, signature)
+        return self._find_signer(key, version, lambda public: public.verify_signature(message, signature))
 
     # --- ECDSA ---------------------------------------------------------------------------------
 
@@ -1262,9 +1316,9 @@ class Client(_Records):
 
     def verify_ecdsa(
         self, key: str, message: bytes, signature: EcdsaSignature, *, version: int | None = None
-    ) -> None:
-        """Verifies an ECDSA signature under a key version that is not retired. Raises `SignatureError`."""
-        self.verification_key(key, version).verify_ecdsa(message, signature)
+    ) -> int:
+        """Verifies an ECDSA signature, as `verify` does."""
+        return self._find_signer(key, version, lambda public: public.verify_ecdsa(message, signature))
 
     # --- RSA -----------------------------------------------------------------------------------
 
@@ -1306,9 +1360,9 @@ class Client(_Records):
 
     def verify_rsa(
         self, key: str, message: bytes | RsaMessage, signature: bytes, *, version: int | None = None
-    ) -> None:
-        """Verifies an RSA signature under a key version that is not retired. Raises `SignatureError`."""
-        self.verification_key(key, version).verify_rsa(message, signature)
+    ) -> int:
+        """Verifies an RSA signature, as `verify` does."""
+        return self._find_signer(key, version, lambda public: public.verify_rsa(message, signature))
 
     # --- RSA-OAEP ------------------------------------------------------------------------------
 
@@ -1319,7 +1373,7 @@ class Client(_Records):
         """Encrypts a short message under a version (default: the newest) of an RSA key that decrypts.
 
         It needs no quorum, and refuses the same keys as `encrypt`. The ciphertext is as long as the modulus,
-        and names neither key nor version. Pass `version` and store it, or it does not open after a rotation.
+        and names neither key nor version. Pass `version` and store it, or `decrypt_oaep` has to search.
         """
         public = self.key(key) if version is None else self._key_with_state(check_key_name(key), version)
         return public.encrypt_oaep(plaintext, oaep=oaep)
@@ -1333,8 +1387,9 @@ class Client(_Records):
         oaep: Oaep = DEFAULT_OAEP,
         version: int | None = None,
     ) -> bytes:
-        """Decrypts RSA-OAEP under a version (default: the newest). It needs the native engine.
+        """Decrypts RSA-OAEP. It needs the native engine.
 
+        Without `version` it tries the enabled ones, from the newest down. Nodes count each try as a use.
         Every bad ciphertext raises the same `CiphertextError`. Nodes check and log the context, but only the
         label of `oaep` is bound to the ciphertext.
         """
@@ -1358,7 +1413,7 @@ class Client(_Records):
     def sign_jwt(
         self, key: str, claims: Mapping[str, object], context: Context = None, *, algorithm: str | None = None
     ) -> str:
-        """Issues a JSON Web Token. It adds no claims, not even `exp`.
+        """Issues a JSON Web Token. It adds no claims, not even `exp`. Times must be numbers of seconds.
 
         An Ed25519 key states EdDSA, unless `algorithm` is "Ed25519". An RSA key signs with RS256, unless
         it is RS384, RS512, PS256, PS384 or PS512.
@@ -1486,7 +1541,9 @@ def _data_keys(opened: Opened) -> Opened:
 def _jwt(claims: Mapping[str, object], algorithm: str | None) -> tuple[dict[str, str], bytes]:
     """Returns the header and the payload of a token."""
     header = {"typ": "JWT"} if algorithm is None else {"typ": "JWT", "alg": algorithm}
-    return header, jws.encode_object(claims, "the claims")
+    payload = jws.encode_object(claims, "the claims")
+    jws.check_times(claims)
+    return header, payload
 
 
 def _or_error(work: Callable[[], T]) -> T | CiphertextError:

@@ -14,6 +14,8 @@ from .errors import InvalidError
 from .rsa import RsaLayer, RsaMessage
 
 RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
+#: The end of the year 9999, which some issuers write for "never". In milliseconds it is a day of 1978.
+MAX_SECONDS = 253_402_300_799
 
 
 def ed25519_jwk(public: bytes) -> dict[str, str]:
@@ -56,7 +58,31 @@ def signing_input(jwk: Mapping[str, str], header: Mapping[str, object], payload:
     # With `b64`, verifiers could take the encoded payload for the payload itself (RFC 7797).
     if "b64" in header:
         raise InvalidError("the payload is always encoded: remove the header b64")
+    _check_payload(header, payload)
     return f"{base64url(encode_object(complete, 'the header'))}.{base64url(payload)}"
+
+
+def check_times(claims: Mapping[str, object]) -> None:
+    """Refuses a time that verifiers would skip or misread, so that the token would never expire."""
+    for name in ("exp", "nbf", "iat"):
+        time = claims.get(name, 0)
+        if isinstance(time, bool) or not isinstance(time, int | float):
+            raise InvalidError(f"the claim {name} is no number: pass seconds since 1970")
+        if time > MAX_SECONDS:
+            raise InvalidError(f"the claim {name} is too large, probably milliseconds: pass seconds since 1970")
+
+
+def _check_payload(header: Mapping[str, object], payload: bytes) -> None:
+    """Verifiers take a JSON object for claims, unless the header gives it another type than a token's."""
+    stated = header.get("typ")
+    if isinstance(stated, str) and not stated.lower().endswith("jwt"):
+        return
+    try:
+        claims = json.loads(bytes(memoryview(payload)))
+    except (ValueError, RecursionError):
+        return
+    if isinstance(claims, dict):
+        check_times(claims)
 
 
 def encode_object(members: Mapping[str, object], what: str) -> bytes:

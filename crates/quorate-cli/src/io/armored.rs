@@ -173,7 +173,7 @@ pub(crate) fn unarmored_from(
     let mut start = Vec::new();
     (&mut from).take(SIGNATURE).read_to_end(&mut start).map_err(failed)?;
     if let Some(kind) = foreign_format(&start) {
-        return Err(Failure::verification(format!("the input is {kind}")));
+        return Err(Failure::invalid_ciphertext(format!("the input is {kind}")));
     }
     // Put the inspected bytes back in front, since a pipe cannot be rewound.
     open(Utf8::new(io::Cursor::new(start).chain(from)), origin).map_err(failed)

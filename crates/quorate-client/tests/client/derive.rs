@@ -5,7 +5,7 @@ use crate::{
     node::Behaviour,
 };
 use quorate_client::{
-    Client, Derived, EncryptionContext, Error, MAX_DERIVE_INPUT, NodeRef, Report,
+    Client, Derived, EncryptionContext, Error, KeyVersion, MAX_DERIVE_INPUT, NodeRef, Report,
 };
 use quorate_types::{Format, RefusalReason, RequestHead};
 use std::sync::{Arc, Mutex, atomic::Ordering};
@@ -35,7 +35,8 @@ async fn report(client: &Client, inputs: &[&[u8]]) -> Result<(Vec<[u8; 64]>, Rep
 #[tokio::test]
 async fn every_quorum_derives_the_same() {
     let (fake, client) = client();
-    let first = *client.derive("ids", INPUT, &context()).await.unwrap().expose();
+    let first =
+        *client.derive_version("ids", KeyVersion::FIRST, INPUT, &context()).await.unwrap().expose();
     for away in [[1, 2], [2, 4], [3, 5]] {
         away.iter().for_each(|node| fake.behave(*node, Behaviour::Down));
         let (again, report) = report(&client, &[INPUT]).await.unwrap();
@@ -52,7 +53,8 @@ async fn a_batch_is_what_its_inputs_are_alone() {
     let all = bytes(&client.derive_batch("ids", &inputs, &context()).await.unwrap());
     assert_eq!(all.len(), inputs.len());
     for at in [0, 1022, 1023, 1029] {
-        let alone = client.derive("ids", &inputs[at], &context()).await.unwrap();
+        let alone =
+            client.derive_version("ids", KeyVersion::FIRST, &inputs[at], &context()).await.unwrap();
         assert_eq!(all[at], *alone.expose(), "{at}");
     }
     let none: [&[u8]; 0] = [];
@@ -160,7 +162,8 @@ async fn nodes_see_other_elements_each_time() {
 #[tokio::test]
 async fn derivation_respects_the_purpose_of_keys() {
     let (fake, client, ciphertext) = sealed(b"secret").await;
-    let error = client.derive("demo", INPUT, &context()).await.unwrap_err();
+    let error =
+        client.derive_version("demo", KeyVersion::FIRST, INPUT, &context()).await.unwrap_err();
     assert!(matches!(error, Error::WrongPurpose { .. }), "{error}");
     assert_eq!(error.exit_code(), 3);
     let ids = client.key("ids").await.unwrap();
@@ -179,8 +182,10 @@ async fn derivation_respects_the_purpose_of_keys() {
 async fn an_input_over_64_kib_is_refused() {
     let (_, client) = client();
     let longest = vec![7; MAX_DERIVE_INPUT];
-    client.derive("ids", &longest, &context()).await.unwrap();
-    let error = client.derive("ids", &[&longest[..], b"x"].concat(), &context()).await;
+    client.derive_version("ids", KeyVersion::FIRST, &longest, &context()).await.unwrap();
+    let error = client
+        .derive_version("ids", KeyVersion::FIRST, &[&longest[..], b"x"].concat(), &context())
+        .await;
     let text = error.unwrap_err().to_string();
     assert_eq!(text, "an input has at most 65536 bytes, got 65537");
 }

@@ -5,7 +5,7 @@ use crate::{
     cluster::{Coordinator, Fake, context, fake},
     node::Behaviour,
 };
-use quorate_client::{Client, Error, MAX_SIGN_MESSAGE, NodeRef, Report, Signature};
+use quorate_client::{Client, Error, KeyVersion, MAX_SIGN_MESSAGE, NodeRef, Report, Signature};
 use quorate_crypto::frost;
 use quorate_types::{Format, Operation, RefusalReason, RequestHead};
 use std::sync::{Arc, Mutex, atomic::Ordering};
@@ -234,7 +234,8 @@ async fn signing_respects_the_purpose_of_keys() {
     let key = client.key("release").await.unwrap();
     let error = key.encrypt(b"m", &context()).unwrap_err();
     assert!(matches!(error, Error::WrongPurpose { .. }), "{error}");
-    let error = client.derive("release", b"m", &context()).await.unwrap_err();
+    let error =
+        client.derive_version("release", KeyVersion::FIRST, b"m", &context()).await.unwrap_err();
     assert!(matches!(error, Error::WrongPurpose { .. }), "{error}");
     assert_eq!(coordinator.asked.load(Ordering::Relaxed), 0, "no node was asked");
 

@@ -6,8 +6,8 @@ use crate::{
     node::Behaviour,
 };
 use quorate_client::{
-    CacheLimits, Client, DataKeyCache, EncryptionContext, Error, Key, MAX_WRAP, NodeRef, Report,
-    ToUnwrap, ToWrap, Wrapped,
+    CacheLimits, Client, DataKeyCache, EncryptionContext, Error, Key, KeyVersion, MAX_WRAP,
+    NodeRef, Report, ToUnwrap, ToWrap, Wrapped,
 };
 use quorate_types::{Format, Operation, RefusalReason, RequestHead};
 use std::{
@@ -238,7 +238,11 @@ async fn a_key_wraps_or_does_something_else() {
     }
     for error in [
         vault.encrypt(SECRET, &context()).map(drop).unwrap_err(),
-        client.derive("vault", SECRET, &context()).await.map(drop).unwrap_err(),
+        client
+            .derive_version("vault", KeyVersion::FIRST, SECRET, &context())
+            .await
+            .map(drop)
+            .unwrap_err(),
         client.sign("vault", SECRET).await.map(drop).unwrap_err(),
     ] {
         assert!(matches!(error, Error::WrongPurpose { .. }), "{error}");

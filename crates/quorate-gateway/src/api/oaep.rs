@@ -92,11 +92,20 @@ impl Caller {
     ) -> Result<DecryptResponse> {
         let oaep = parameters(&request.hash, &request.mgf_hash, &request.label)?;
         let context = caller_context(request.context)?;
-        // Trying the versions in turn would cost a use, and an approval, for each.
+        // An approval is for one version, and a try under the wrong one would spend it.
+        let has_approval =
+            request.approval.as_ref().is_some_and(|options| *options != ApprovalOptions::default());
+        if has_approval && request.version == 0 {
+            return Err(CallError::invalid("an approval is for one version: give the version"));
+        }
         let key = self.oaep_key(&request.key, request.version).await?;
+        let versions = match request.version {
+            0 => self.backend().versions_to_try(key).await?,
+            _ => vec![key],
+        };
         let client = self.client_for(request.claims, request.approval, Repeat::Continues).await?;
-        let (plaintext, _) =
-            client.decrypt_oaep_with_report(&key, &oaep, &request.ciphertext, &context).await?;
+        let (plaintext, _, key) =
+            client.decrypt_oaep_trying(&versions, &oaep, &request.ciphertext, &context).await?;
         Ok(DecryptResponse {
             plaintext: wiped(plaintext),
             key: key.name().to_string(),

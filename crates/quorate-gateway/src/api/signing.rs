@@ -296,7 +296,10 @@ impl Caller {
             _ => signed.verify(&key).map(|()| key)?,
         };
         // Operators disable a version when they no longer vouch for its signatures.
-        self.backend().check_verifies(&signer).await?;
+        self.backend().check_verifies(&signer).await.map_err(|failure| match failure.kind {
+            FailureKind::Disabled => failure.diagnosed(signer.retired_signature().diagnostic()),
+            _ => failure,
+        })?;
         Ok(VerifyResponse { version: signer.version().get() })
     }
 

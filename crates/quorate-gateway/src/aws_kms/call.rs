@@ -192,6 +192,15 @@ impl Call {
         Ok(reported.state)
     }
 
+    /// Returns the version that an id names, or else the enabled ones from the newest down. Nodes log
+    /// and count each try as a use.
+    pub(super) async fn versions_to_try(&self, named: &NamedKey) -> Result<Vec<Key>, KmsError> {
+        if named.is_fixed {
+            return Ok(vec![named.key.clone()]);
+        }
+        Ok(self.backend.versions_to_try(named.key.clone()).await?)
+    }
+
     /// Refuses a disabled key. Operations with a public key ask no node that could refuse them.
     pub(super) async fn require_enabled(&self, key: &Key) -> Result<(), KmsError> {
         if self.backend.may_use_public_key(key).await? {

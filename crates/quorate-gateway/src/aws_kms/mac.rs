@@ -12,7 +12,7 @@ use super::{
 use crate::base::{Failure, FailureKind, json::Blob, log_liars};
 use aws_lc_rs::hmac;
 use axum::response::Response;
-use quorate_sdk::{EncryptionContext, Purpose};
+use quorate_sdk::{EncryptionContext, Key, Purpose};
 use serde::Deserialize;
 use serde_json::json;
 use subtle::ConstantTimeEq;
@@ -29,7 +29,8 @@ struct Request {
 
 pub(super) async fn generate(call: &Call) -> Result<Response, KmsError> {
     let request: Request = call.parameters()?;
-    let (named, mac) = request.compute(call).await?;
+    let (named, algorithm) = request.resolve(call).await?;
+    let mac = request.compute(call, &named.key, algorithm).await?;
     Ok(reply(&json!({ "KeyId": named.arn(), "Mac": mac, "MacAlgorithm": request.mac_algorithm })))
 }
 
@@ -37,17 +38,25 @@ pub(super) async fn verify(call: &Call) -> Result<Response, KmsError> {
     let request: Request = call.parameters()?;
     let given = request.mac.as_deref().unwrap_or_default();
     check_length("Mac", given.len(), MAX_MAC)?;
-    let (named, mac) = request.compute(call).await?;
-    if !bool::from(mac[..].ct_eq(given)) {
-        let text = "the MAC does not match";
-        return Err(KmsError::named("KMSInvalidMacException", FailureKind::BadSignature, text));
+    let (named, algorithm) = request.resolve(call).await?;
+    // AWS has no field for a version, and a rotation must not make a good MAC invalid.
+    for key in call.versions_to_try(&named).await? {
+        let mac = request.compute(call, &key, algorithm).await?;
+        if bool::from(mac[..].ct_eq(given)) {
+            return Ok(reply(&json!({
+                "KeyId": named.prefix.key(&call.id(&key)),
+                "MacValid": true,
+                "MacAlgorithm": request.mac_algorithm,
+            })));
+        }
     }
-    let algorithm = &request.mac_algorithm;
-    Ok(reply(&json!({ "KeyId": named.arn(), "MacValid": true, "MacAlgorithm": algorithm })))
+    let text = "the MAC does not match";
+    Err(KmsError::named("KMSInvalidMacException", FailureKind::BadSignature, text))
 }
 
 impl Request {
-    async fn compute(&self, call: &Call) -> Result<(NamedKey, Blob), KmsError> {
+    /// Finds the key, and refuses an algorithm that it lacks.
+    async fn resolve(&self, call: &Call) -> Result<(NamedKey, hmac::Algorithm), KmsError> {
         check_length("Message", self.message.len(), MAX_MESSAGE)?;
         let named = call.key(&self.key_id).await?;
         let wrong_usage = |rule: String| {
@@ -67,16 +76,23 @@ impl Request {
             "HMAC_384" => hmac::HMAC_SHA384,
             _ => hmac::HMAC_SHA512,
         };
+        Ok((named, algorithm))
+    }
+
+    async fn compute(
+        &self,
+        call: &Call,
+        key: &Key,
+        algorithm: hmac::Algorithm,
+    ) -> Result<Blob, KmsError> {
         // No other door lets its callers derive under this context.
         let context = EncryptionContext::from_pairs([("quorate.aws-kms", "mac")]);
         let (context, inputs) = (context.map_err(Failure::from)?, [&self.message[..]]);
-        let (secrets, report) =
-            call.client.derive_with_report(&named.key, &inputs, &context).await?;
+        let (secrets, report) = call.client.derive_with_report(key, &inputs, &context).await?;
         log_liars(&report);
         let missing = || KmsError::new(FailureKind::Internal, "the message has no secret");
         let key = hmac::Key::new(algorithm, &secrets.first().ok_or_else(missing)?.expose()[..]);
-        let mac = Blob::new(hmac::sign(&key, self.mac_algorithm.as_bytes()).as_ref());
-        Ok((named, mac))
+        Ok(Blob::new(hmac::sign(&key, self.mac_algorithm.as_bytes()).as_ref()))
     }
 }
 

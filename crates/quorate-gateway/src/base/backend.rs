@@ -91,6 +91,18 @@ impl Backend {
         }
     }
 
+    /// Does [`Client::versions_to_try`] with the cached state.
+    pub(crate) async fn versions_to_try(&self, newest: Key) -> Result<Vec<Key>, Failure> {
+        if newest.version() == KeyVersion::FIRST {
+            return Ok(vec![newest]);
+        }
+        let state = self.last_state(&newest).await?;
+        let mut versions = self.client.versions(&newest).await?;
+        versions.retain(|key| !quorate_sdk::is_retired(&state, key.version()));
+        versions.reverse();
+        Ok(if versions.is_empty() { vec![newest] } else { versions })
+    }
+
     /// Returns the newest version of a key, if it passes [`Backend::check_encryption`].
     pub(crate) async fn encryption_key(&self, name: &str) -> Result<Key, Failure> {
         let key = self.key(name).await?;

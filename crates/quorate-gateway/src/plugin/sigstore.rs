@@ -5,7 +5,7 @@ mod payload;
 
 use super::{Result, with_backend};
 use crate::base::{
-    ClientSettings, Encoding, Failure, Scheme, ToSign, ToVerify, rsa_creation_refusal,
+    Backend, ClientSettings, Encoding, Failure, Scheme, ToSign, ToVerify, rsa_creation_refusal,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::Parser;
@@ -54,14 +54,15 @@ fn respond(arguments: &Arguments) -> Result<Value> {
         // These two need no key, and so work without a home or a cluster.
         "defaultAlgorithm" => json!({ method: arguments.algorithm }),
         "supportedAlgorithms" => json!({ method: ALGORITHMS.map(|(name, _)| name) }),
-        _ => with_backend(&arguments.client, async |backend| {
-            use_key(backend.client(), method, &call).await
-        })?,
+        _ => {
+            with_backend(&arguments.client, async |backend| use_key(&backend, method, &call).await)?
+        }
     };
     Ok(json!({ method: result }))
 }
 
-async fn use_key(client: &Client, method: &str, call: &Value) -> Result<Value> {
+async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value> {
+    let client = backend.client();
     let options = match method {
         "createKey" => &Value::Null,
         "publicKey" => &call[method]["publicKeyOptions"],
@@ -78,10 +79,7 @@ async fn use_key(client: &Client, method: &str, call: &Value) -> Result<Value> {
     };
     check_suite(&key)?;
     // Nodes refuse a retired version themselves, but only signing asks them.
-    if method != "signMessage" {
-        let is_remote = rpc.iter().any(|rpc| rpc["remoteVerification"] == true);
-        refuse_retired(client, &key, is_remote).await?;
-    }
+    let is_remote = rpc.iter().any(|rpc| rpc["remoteVerification"] == true);
     match method {
         "signMessage" => {
             let payload = Payload::read(Scheme::from_key(&key)?, call, options)?;
@@ -100,12 +98,20 @@ async fn use_key(client: &Client, method: &str, call: &Value) -> Result<Value> {
             let signature = BASE64_STANDARD.decode(text(call, "/verifySignature/signature")?)?;
             let payload = Payload::read(Scheme::from_key(&key)?, call, options)?;
             let input = payload.as_input();
-            ToVerify { input, signature: &signature, encoding: Encoding::Der }.verify(&key)?;
+            let signed = ToVerify { input, signature: &signature, encoding: Encoding::Der };
+            let signer = match version {
+                Some(_) => signed.verify(&key).map(|()| key)?,
+                None => signed.find_signer(backend, name, &key).await?,
+            };
+            refuse_retired(client, &signer, is_remote).await?;
             // An empty result means that the signature is valid.
             Ok(json!({}))
         }
-        // Go's JSON has bytes in base64, so even the PEM text is encoded.
-        _ => Ok(json!({ "publicKeyPEM": BASE64_STANDARD.encode(key.verifying_key()?.to_pem()) })),
+        _ => {
+            refuse_retired(client, &key, is_remote).await?;
+            // Go's JSON has bytes in base64, so even the PEM text is encoded.
+            Ok(json!({ "publicKeyPEM": BASE64_STANDARD.encode(key.verifying_key()?.to_pem()) }))
+        }
     }
 }
 

@@ -4,7 +4,10 @@
 //! [`Client::sign_jwt`] issues a token. Any JWT library verifies it and its claims under
 //! [`Client::jwks`].
 
+mod times;
 mod verify;
+
+pub use times::check_times;
 
 use crate::{
     client::Client,
@@ -33,7 +36,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the claims are no JSON object, otherwise as for [`Client::sign_jws`].
+    /// [`Error::Invalid`] if the claims are no JSON object, or if `exp`, `nbf` or `iat` is no number of
+    /// seconds; otherwise as for [`Client::sign_jws`].
     pub async fn sign_jwt(&self, key: &str, claims: &impl Serialize) -> Result<String, Error> {
         self.sign_jwt_with(key, &Object::new(), claims, &EncryptionContext::default()).await
     }
@@ -49,9 +53,9 @@ impl Client {
         claims: &impl Serialize,
         context: &EncryptionContext,
     ) -> Result<String, Error> {
-        let payload = serde_json::to_vec(claims).ok().filter(|json| json.starts_with(b"{"));
-        let payload = payload
-            .ok_or_else(|| Error::Invalid("the claims of a token must be a JSON object".into()))?;
+        let no_object = |_| Error::Invalid("the claims of a token must be a JSON object".into());
+        let payload = serde_json::to_vec(claims).map_err(no_object)?;
+        check_times(&serde_json::from_slice(&payload).map_err(no_object)?)?;
         let mut header = header.clone();
         header.entry("typ").or_insert_with(|| "JWT".into());
         let mut key = self.key_record(key).await?;
@@ -76,7 +80,8 @@ impl Client {
     }
 
     /// Signs a payload in the compact serialization. Adds `alg`, and the key's thumbprint as `kid`,
-    /// unless the header has them.
+    /// unless the header has them. A JSON object counts as the claims of a token, whose times must be
+    /// numbers of seconds, unless the header has a `typ` that does not end with `jwt`.
     ///
     /// # Errors
     /// [`Error::Invalid`] for a header with `b64` or a wrong `alg`, or if header and payload exceed
@@ -146,6 +151,7 @@ fn signing_input(
     if header.contains_key("b64") {
         return Err(Error::Invalid("the payload is always encoded: remove the header b64".into()));
     }
+    times::check_payload(&header, payload)?;
     header.entry("kid").or_insert_with(|| key.thumbprint().into());
     let header = URL_SAFE_NO_PAD.encode(Value::Object(header).to_string());
     Ok((format!("{header}.{}", URL_SAFE_NO_PAD.encode(payload)), algorithm))

@@ -92,17 +92,31 @@ impl Key {
         file: impl Read,
         signature: &str,
     ) -> Result<Option<String>, SignatureFileError> {
-        refuse_rsa(self)?;
+        Ok(Self::find_minisign_signer(std::slice::from_ref(self), file, signature)?.1)
+    }
+
+    /// Does [`Key::verify_minisign`] for several versions in one pass over the file, and also returns the
+    /// one that has signed. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`SignatureFileError`].
+    #[doc(hidden)]
+    pub fn find_minisign_signer<'a>(
+        versions: &'a [Self],
+        file: impl Read,
+        signature: &str,
+    ) -> Result<(&'a Self, Option<String>), SignatureFileError> {
+        versions.iter().try_for_each(refuse_rsa)?;
         let signature = SignatureFile::read(signature)?;
-        if signature.prehashed {
-            self.verify_signature(&message(file)?, &signature.file)?;
+        let key = if signature.prehashed {
+            Self::find_stream_signer(versions, &message(file)?[..], &signature.file)?
         } else {
-            self.verify_stream(file, &signature.file)?;
-        }
-        let Some((comment, global)) = signature.global else { return Ok(None) };
+            Self::find_stream_signer(versions, file, &signature.file)?
+        };
+        let Some((comment, global)) = signature.global else { return Ok((key, None)) };
         // The first signature does not cover the comment, so anybody could otherwise edit it.
-        self.verify_signature(&[&signature.file[..], comment.as_bytes()].concat(), &global)?;
-        Ok(Some(comment))
+        key.verify_signature(&[&signature.file[..], comment.as_bytes()].concat(), &global)?;
+        Ok((key, Some(comment)))
     }
 }
 

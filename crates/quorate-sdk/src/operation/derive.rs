@@ -28,43 +28,19 @@ use std::{
 /// A derived secret of 64 bytes, wiped on drop.
 pub type Derived = SecretBytes<OUTPUT_LEN>;
 
-/// The longest input that [`Client::derive`] accepts, in bytes.
+/// The longest input that [`Client::derive_version`] accepts, in bytes.
 pub const MAX_DERIVE_INPUT: usize = 64 * 1024;
 
 /// # Derive secrets
 impl Client {
-    /// Derives a secret from an input under the newest version of a key. A version always gives the
-    /// same secret, with any quorum. Nodes and coordinators see neither input nor output, nor
-    /// whether two requests have the same input.
+    /// Derives a secret from an input under one version of a key. A version always gives the same
+    /// secret, with any quorum, and a rotation does not change it. Nodes and coordinators see neither
+    /// input nor output, nor whether two requests have the same input.
     ///
     /// `context` is part of the input; nodes see it too and may decide by it, but cannot check
     /// that it is the one in the input.
     ///
-    /// ```no_run
-    /// # use quorate_sdk::{Client, EncryptionContext};
-    /// # async fn example(client: Client, context: EncryptionContext) -> Result<(), quorate_sdk::Error> {
-    /// let secret = client.derive("ids", b"alice@example.org", &context).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// After a rotation, this call gives another secret. For one that must last, use
-    /// [`Client::derive_version`].
-    ///
-    /// # Errors
-    /// [`Error::WrongPurpose`] for a key that does not derive, [`Error::Invalid`] for an input of
-    /// more than [`MAX_DERIVE_INPUT`] bytes, otherwise as for [`Client::decrypt`].
-    pub async fn derive(
-        &self,
-        key: &str,
-        input: &[u8],
-        context: &EncryptionContext,
-    ) -> Result<Derived, Error> {
-        self.derive_one(&self.key_record(key).await?, input, context).await
-    }
-
-    /// Derives like [`Client::derive`] under one version of a key, so that a rotation does not change
-    /// the secret. A version that the client has seen before costs no look-up.
+    /// A version that the client has seen before costs no look-up. [`Client::key`] finds the newest.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
@@ -78,7 +54,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// The same as for [`Client::derive`].
+    /// [`Error::WrongPurpose`] for a key that does not derive; [`Error::Invalid`] for an alias, and for
+    /// an input of more than [`MAX_DERIVE_INPUT`] bytes; otherwise as for [`Client::decrypt`].
     pub async fn derive_version(
         &self,
         key: &str,
@@ -86,7 +63,24 @@ impl Client {
         input: &[u8],
         context: &EncryptionContext,
     ) -> Result<Derived, Error> {
-        self.derive_one(&self.version_record(key, version).await?, input, context).await
+        self.derive_one(&self.derivation_key(key, version).await?, input, context).await
+    }
+
+    /// Looks up a version by its key's own name. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for an alias, otherwise as for [`Client::key_version`].
+    #[doc(hidden)]
+    pub async fn derivation_key(&self, name: &str, version: KeyVersion) -> Result<Key, Error> {
+        let key = self.version_record(name, version).await?;
+        // Once the alias has moved, the same call would give another key's secret.
+        if key.name().as_str() != name {
+            return Err(Error::Invalid(format!(
+                "{name} is an alias, which can move: use the key's own name, {}",
+                key.name()
+            )));
+        }
+        Ok(key)
     }
 
     pub(super) async fn derive_one(
@@ -103,22 +97,23 @@ impl Client {
     /// carries up to 1,023 inputs (fewer if `t` is above 28).
     ///
     /// # Errors
-    /// The same as for [`Client::derive`].
+    /// The same as for [`Client::derive_version`].
     pub async fn derive_batch(
         &self,
         key: &str,
+        version: KeyVersion,
         inputs: &[impl AsRef<[u8]>],
         context: &EncryptionContext,
     ) -> Result<Vec<Derived>, Error> {
-        let key = self.key_record(key).await?;
+        let key = self.derivation_key(key, version).await?;
         self.derive_with_report(&key, inputs, context).await.map(|(derived, _)| derived)
     }
 
-    /// Derives like [`Client::derive_batch`] with a given version, and reports which nodes answered
-    /// and which lied. Each version derives different secrets.
+    /// Derives like [`Client::derive_batch`] under the version of a handle, and reports which nodes
+    /// answered and which lied. Each version derives different secrets.
     ///
     /// # Errors
-    /// The same as for [`Client::derive`].
+    /// The same as for [`Client::derive_version`].
     pub async fn derive_with_report(
         &self,
         key: &Key,

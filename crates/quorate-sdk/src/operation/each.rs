@@ -144,7 +144,7 @@ impl Client {
         self.each(items.len(), |at| self.data_key(items[at].0, items[at].1)).await
     }
 
-    /// Derives a secret like [`Client::derive`] for each item, in order, under the version that it names.
+    /// Derives a secret like [`Client::derive_version`] for each item, in order, under its key's version.
     pub async fn derive_each(&self, items: &[Keyed<'_>]) -> Vec<Result<Derived, Error>> {
         let call = |at: usize| self.derive_one(items[at].key, items[at].data, items[at].context);
         self.each(items.len(), call).await

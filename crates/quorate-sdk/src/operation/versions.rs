@@ -101,7 +101,7 @@ impl Client {
     ) -> Result<Key, Error> {
         let (key, status) = self.key_with_status(name, version).await?;
         if status.is_retired {
-            return Err(key.mismatch(&"this version is disabled or scheduled for deletion"));
+            return Err(key.retired_signature());
         }
         Ok(key)
     }
@@ -196,7 +196,7 @@ impl Client {
     }
 
     /// Returns a key's state, and whether it comes from the cluster instead of its pin.
-    async fn last_state(&self, key: &Key) -> Result<(SetKeyState, bool), Error> {
+    pub(super) async fn last_state(&self, key: &Key) -> Result<(SetKeyState, bool), Error> {
         let name = key.name();
         match tokio::time::timeout(self.0.timeout, self.state_for_use(name.as_str())).await {
             Ok(Ok(state)) => return Ok((state, true)),

@@ -30,7 +30,7 @@ async fn files_are_traced_to_their_uses() {
     signatures_are_found(&cluster, &client).await;
     archived_digests_are_found(&mut cluster, &client).await;
 
-    ok(&shell(&cluster, "client derive --key ids --encoding hex unsigned"));
+    ok(&shell(&cluster, "client derive --key ids --key-version 1 --encoding hex unsigned"));
     let doubts = |cluster: &Cluster, line| find(6, cluster, line)["items"][0]["doubts"].to_string();
     assert_eq!(doubts(&cluster, "operator --key ids unsigned"), r#"["blinded"]"#);
     assert_eq!(doubts(&cluster, "operator --key volumes unread"), r#"["other_key"]"#);

@@ -86,12 +86,20 @@ fn program_gets_every_use(cluster: &mut Cluster) {
     eventually("the cursor", || cursor.exists());
     let second = cluster.client(&["audit", "export", "--cursor", cursor.to_str().unwrap()], b"");
     assert!(stderr(&second).contains("another process"), "{}", stderr(&second));
-    ok(&run(cluster, "client", "derive --key ids --encoding hex --context case=before"));
+    ok(&run(
+        cluster,
+        "client",
+        "derive --key ids --key-version 1 --encoding hex --context case=before",
+    ));
     eventually("a failed delivery", || received.with_extension("tried").exists());
     drop(watcher);
 
     cluster.stop_coordinator();
-    ok(&run(cluster, "client", "derive --key ids --encoding hex --context case=during --direct"));
+    ok(&run(
+        cluster,
+        "client",
+        "derive --key ids --key-version 1 --encoding hex --context case=during --direct",
+    ));
     fs::write(&received, "").unwrap();
     let _watcher = Watcher(cluster.start_quorate("client", &watch));
     let text = || fs::read_to_string(&received).unwrap();

@@ -1,7 +1,8 @@
 //! A hostile coordinator between a client and the real nodes.
 
 use quorate_client::{
-    Client, ClientBuilder, Deadline, EncryptionContext, Fault, Home, NodeIndex, NodesTransport,
+    Client, ClientBuilder, Deadline, EncryptionContext, Fault, Home, KeyVersion, NodeIndex,
+    NodesTransport,
     transport::{BoxFuture, Details, Question, Replies, SignedBytes, Transport},
 };
 use quorate_tests::Cluster;
@@ -32,7 +33,12 @@ impl Relay {
 /// Uses the key `ids` under the context `case=…`, and returns whether that succeeded.
 pub(super) async fn derive(client: ClientBuilder, case: &str) -> bool {
     let context = EncryptionContext::from_pairs([("case", case)]).unwrap();
-    client.build().unwrap().derive("ids", b"input", &context).await.is_ok()
+    client
+        .build()
+        .unwrap()
+        .derive_version("ids", KeyVersion::FIRST, b"input", &context)
+        .await
+        .is_ok()
 }
 
 impl Transport for Relay {

@@ -19,7 +19,7 @@ fn name_selects_all_identities() {
         let card = ok(&run(cluster, home, &keygen)).lines().next().unwrap().to_owned();
         operator(&format!("key grant ids --new-client {card}"));
         for user in ["client", home] {
-            ok(&run(cluster, user, "derive --key ids --encoding hex"));
+            ok(&run(cluster, user, "derive --key ids --key-version 1 --encoding hex"));
         }
         card.split_once('=').unwrap().1.to_owned()
     };

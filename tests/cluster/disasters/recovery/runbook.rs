@@ -298,7 +298,10 @@ fn create_rsa(cluster: &Cluster) {
 }
 
 fn derive(cluster: &Cluster) -> String {
-    ok(&cluster.client(&["derive", "--key", "derive", "--encoding", "hex"], b"alice@example.org"))
+    ok(&cluster.client(
+        &["derive", "--key", "derive", "--key-version=1", "--encoding", "hex"],
+        b"alice@example.org",
+    ))
 }
 
 fn public_keys(cluster: &Cluster) -> [String; 4] {

@@ -1,7 +1,7 @@
 //! The replay of logged requests before a restriction is signed.
 
 use super::*;
-use quorate_client::{Client, EncryptionContext, Error};
+use quorate_client::{Client, EncryptionContext, Error, KeyVersion};
 
 /// More requests than the first page of a replay has.
 const REQUESTS: u64 = 120;
@@ -41,7 +41,7 @@ async fn plan_and_review_show_the_requests_that_a_typo_would_refuse() {
     for (name, times) in [("shop", 2), ("crm", REQUESTS)] {
         let client = Client::open(cluster.home(name)).unwrap();
         for _ in 0..times {
-            client.derive("ids", b"a", &context).await.unwrap();
+            client.derive_version("ids", KeyVersion::FIRST, b"a", &context).await.unwrap();
         }
     }
 
@@ -69,6 +69,9 @@ async fn plan_and_review_show_the_requests_that_a_typo_would_refuse() {
     let approved = run(&cluster, "operator-2", "apply FILE --yes");
     assert!(stderr(&approved).contains("TRAFFIC"), "{}", stderr(&approved));
     ok(&approved);
-    let refused = Client::open(cluster.home("crm")).unwrap().derive("ids", b"a", &context).await;
+    let refused = Client::open(cluster.home("crm"))
+        .unwrap()
+        .derive_version("ids", KeyVersion::FIRST, b"a", &context)
+        .await;
     assert!(matches!(refused, Err(Error::Refused { .. })));
 }

@@ -158,9 +158,7 @@ async fn encrypt_lines(
 pub(crate) struct Decrypt {
     #[command(flatten)]
     pub(crate) input: Ciphertext,
-    #[command(flatten)]
-    pub(crate) required: RequiredKey,
-    /// The version to which the sender has encrypted (default: the newest)
+    /// The version to which the sender has encrypted (default: try the enabled ones, each as a use)
     #[arg(long, value_name = "N", help_heading = "RSA-OAEP")]
     pub(crate) key_version: Option<u32>,
     #[command(flatten)]
@@ -170,26 +168,19 @@ pub(crate) struct Decrypt {
 }
 
 #[derive(Debug, Default, Args)]
-#[command(mut_arg("key", |key| key.help("The name of an RSA key; other ciphertexts state their key")))]
+#[command(mut_arg("key", |key| key.help(REQUIRED_KEY)))]
 pub(crate) struct Ciphertext {
     #[command(flatten)]
     pub(crate) crypt: Crypt,
 }
 
-#[derive(Debug, Default, Args)]
-pub(crate) struct RequiredKey {
-    /// Refuse a ciphertext of any other key, before a node is asked to decrypt it; an alias counts as
-    /// its key
-    #[arg(long, value_name = "NAME")]
-    require_key: Option<String>,
-}
+const REQUIRED_KEY: &str = "Refuse a ciphertext of any other key, before a node is asked to decrypt \
+    it; an alias counts as its key. RSA-OAEP needs this option";
 
-impl RequiredKey {
-    async fn attach(&self, client: Client) -> Result<Client, Error> {
-        match &self.require_key {
-            Some(name) => client.requiring_key(name).await,
-            None => Ok(client),
-        }
+async fn requiring(client: Client, name: Option<&str>) -> Result<Client, Error> {
+    match name {
+        Some(name) => client.requiring_key(name).await,
+        None => Ok(client),
     }
 }
 
@@ -202,20 +193,23 @@ pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure>
     let crypt = &args.input.crypt;
     refuse_redirection(crypt.path(), crypt.out.as_deref())?;
     let context = context(&crypt.context)?;
-    let client = cx.client().inspect_err(|_| args.warn_of_ignored_key())?;
-    let client = args.required.attach(args.legal.attach(client)?).await?;
+    let client = requiring(args.legal.attach(cx.client()?)?, crypt.key.as_deref()).await?;
     let mut input = Input::open(crypt.path(), crypt.out.as_deref())?;
     // Opened before any node is asked, so that a wrong path costs no use of the key.
     let output = input.output(Content::Secret)?;
     let start = if crypt.jsonl { Item::default() } else { oaep::read_start(&mut input)? };
     if let Some(key) = args.rsa_key(&client, &start).await? {
-        let decryptor = Decryptor { client: &client, key, options: &args.oaep, context: &context };
+        let versions = match args.key_version {
+            Some(_) => vec![key],
+            None => client.versions_to_try(key).await?,
+        };
+        let decryptor =
+            Decryptor { client: &client, versions, options: &args.oaep, context: &context };
         return match crypt.jsonl {
             true => decryptor.lines(input, output).await,
             false => decryptor.file(&start, output).await,
         };
     }
-    args.warn_of_ignored_key();
     if crypt.jsonl {
         let records = Records::new(&client, None);
         let open = async |items: Vec<[Item; 1]>, lines: Vec<Settings>| {
@@ -251,30 +245,24 @@ impl Decrypt {
         self.oaep.is_stated() || self.key_version.is_some()
     }
 
-    /// Returns the key, if the input is for RSA-OAEP. Scripts pass `--key` with other ciphertexts
-    /// too, and there a wrong name does no harm.
+    /// Returns the key, if the input is for RSA-OAEP.
     async fn rsa_key(&self, client: &Client, start: &[u8]) -> Result<Option<Key>, Failure> {
         let name = match &self.input.crypt.key {
             None if self.has_rsa_option() => return Err(Failure::usage(oaep::NAME_THE_KEY)),
             Some(name) if self.has_rsa_option() || !oaep::states_its_key(start) => name,
             _ => return Ok(None),
         };
-        let found = oaep::find_key(client, name, self.key_version).await;
-        if !self.has_rsa_option() && !oaep::has_usual_size(start) {
-            return Ok(found.ok().filter(|key| key.scheme().is_rsa_oaep()));
+        // A key keeps its kind, so a pin spares every other ciphertext the look-up.
+        let is_other = |key: &Key| !self.has_rsa_option() && !key.scheme().is_rsa_oaep();
+        if client.pinned_key(name)?.is_some_and(|key| is_other(&key)) {
+            return Ok(None);
         }
-        let key = found?;
+        let key = oaep::find_key(client, name, self.key_version).await?;
+        if is_other(&key) {
+            return Ok(None);
+        }
         oaep::require_key(&key)?;
         Ok(Some(key))
-    }
-
-    fn warn_of_ignored_key(&self) {
-        if self.input.crypt.key.is_some() && !self.has_rsa_option() {
-            eprintln!(
-                "warning: --key has no effect: a ciphertext states its key; to refuse other keys, \
-                 use --require-key NAME"
-            );
-        }
     }
 }
 
@@ -305,8 +293,9 @@ pub(crate) struct Reencrypt {
     /// have its own "key", "context" and "to_context". Also accepts the output of `datakey`
     #[arg(long)]
     pub(crate) jsonl: bool,
-    #[command(flatten)]
-    pub(crate) required: RequiredKey,
+    /// Refuse input of any other key, before a node is asked to decrypt it; an alias counts as its key
+    #[arg(long, value_name = "NAME")]
+    pub(crate) require_key: Option<String>,
     #[command(flatten)]
     pub(crate) legal: Legal,
 }
@@ -330,7 +319,7 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
     if !args.jsonl {
         Sealed::must_fit(args.out.as_deref(), args.armor)?;
     }
-    let client = args.required.attach(args.legal.attach(cx.client()?)?).await?;
+    let client = requiring(args.legal.attach(cx.client()?)?, args.require_key.as_deref()).await?;
     let Some(name) = args.key.as_deref().filter(|_| !args.jsonl) else {
         return reencrypt_lines(&client, args, &from, &to).await;
     };

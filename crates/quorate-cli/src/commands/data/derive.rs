@@ -31,9 +31,10 @@ pub(crate) struct Derive {
     /// The key's name
     #[arg(long, required_unless_present = "jsonl")]
     pub(crate) key: Option<String>,
-    /// The key's version; each version derives different secrets (default: the newest)
-    #[arg(long, value_name = "N")]
-    pub(crate) key_version: Option<u32>,
+    /// The key's version (required), since each derives different secrets. With `newest`, the secret
+    /// changes at every rotation
+    #[arg(long, value_name = "N|newest", value_parser = version)]
+    pub(crate) key_version: Option<Version>,
     /// Context as NAME=VALUE (repeat); part of the input, and nodes see it
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) context: Vec<String>,
@@ -64,6 +65,37 @@ impl Derive {
     }
 }
 
+/// The version under which a caller asks to derive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Version {
+    /// This one, so that the secret stays the same.
+    Number(KeyVersion),
+    /// Whichever is the newest now.
+    Newest,
+}
+
+impl Version {
+    pub(super) const fn number(self) -> Option<KeyVersion> {
+        match self {
+            Self::Number(version) => Some(version),
+            Self::Newest => None,
+        }
+    }
+}
+
+fn version(text: &str) -> Result<Version, &'static str> {
+    if text == "newest" {
+        return Ok(Version::Newest);
+    }
+    let number = text.parse().ok().and_then(KeyVersion::new);
+    number.map(Version::Number).ok_or("expected a number from 1 on, or newest")
+}
+
+/// The refusal of a call without a version. It comes from the first call on, so that no rotation is
+/// needed to find the mistake.
+pub(super) const NAME_THE_VERSION: &str = "each version of a key derives different secrets: name \
+    yours with --key-version N (1 if the key was never rotated), or say --key-version newest";
+
 /// The encoding of a derived secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Encoding {
@@ -86,16 +118,15 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
     }
     refuse_redirection(args.path(), args.out.as_deref())?;
     let context = context(&args.context)?;
-    let version = args
-        .key_version
-        .map(|v| KeyVersion::new(v).ok_or_else(|| Failure::usage("--key-version begins at 1")))
-        .transpose()?;
+    let version = args.key_version;
+    if version.is_none() && !args.jsonl {
+        return Err(Failure::usage(NAME_THE_VERSION));
+    }
     let client = args.legal.attach(cx.client()?)?;
-    // Each version derives other secrets, so a repeat after a rotation needs `--key-version`.
     let key = match (&args.key, version) {
-        (Some(name), Some(version)) => Some(client.version_record(name, version).await?),
-        (Some(name), None) => Some(client.key_record(name).await?),
-        (None, _) => None,
+        (Some(name), Some(Version::Number(n))) => Some(client.derivation_key(name, n).await?),
+        (Some(name), Some(Version::Newest)) => Some(client.key_record(name).await?),
+        _ => None,
     };
     let from = Input::open(args.path(), args.out.as_deref())?;
     // Opened before any node is asked, so that a wrong path costs no use of the key.
@@ -105,7 +136,9 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
         let mut records = Records::new(&client, key.map(Into::into));
         let derive = async |items: Vec<[Item; 1]>, lines: Vec<Settings>| {
             let Some(key) = records.common_key(&lines, &context) else {
-                return Ok(records.derive((&items, lines), &context, version).await);
+                return Ok(records
+                    .derive((&items, lines), &context, (args.key.as_deref(), version))
+                    .await);
             };
             let inputs: Vec<&[u8]> = items.iter().map(|[i]| &i[..]).collect();
             let (derived, report) = client.derive_with_report(&key, &inputs, &context).await?;

@@ -28,7 +28,7 @@ const USUAL_SIZES: [usize; 3] = [256, 384, 512];
 /// The advice for input that is no Quorate ciphertext, and has the size of an RSA one.
 pub(super) const NAME_THE_KEY: &str =
     "an RSA-OAEP ciphertext does not name its key: say --key NAME";
-const MATCH_THE_SENDER: &str = "--hash, --mgf1-hash, --label and --key-version must be the \
+const MATCH_THE_SENDER: &str = "--hash, --mgf1-hash, --label and any --key-version must be the \
     sender's; unless told otherwise, OpenSSL uses --hash sha1 for OAEP, and without \
     rsa_padding_mode:oaep a padding that is not read";
 
@@ -117,10 +117,11 @@ fn encrypt_message(key: &Key, padding: &Oaep, message: &[u8]) -> Result<Vec<u8>,
     Ok(key.encrypt_oaep(padding, message)?)
 }
 
-/// Decryptions under one version of a key.
+/// Decryptions under one key.
 pub(super) struct Decryptor<'a> {
     pub(super) client: &'a Client,
-    pub(super) key: Key,
+    /// The versions to try, in this order; at least one.
+    pub(super) versions: Vec<Key>,
     pub(super) options: &'a OaepOptions,
     /// Nodes log it, but no ciphertext is bound to it.
     pub(super) context: &'a EncryptionContext,
@@ -129,18 +130,20 @@ pub(super) struct Decryptor<'a> {
 impl Decryptor<'_> {
     /// Decrypts a ciphertext, as it is or in base64. `file` comes from [`read_start`].
     pub(super) async fn file(&self, file: &[u8], output: Destination) -> Result<(), Failure> {
-        let size = self.key.oaep_public_key()?.size();
+        let size_of = |key: &Key| Ok::<_, Error>(key.oaep_public_key()?.size());
+        let sizes = self.versions.iter().map(size_of).collect::<Result<Vec<_>, _>>()?;
+        let (key, size) = (&self.versions[0], sizes[0]);
         // The size is public, so this message tells nothing about a plaintext.
-        let ciphertext = with_size(file, &[size]).ok_or_else(|| {
+        let ciphertext = with_size(file, &sizes).ok_or_else(|| {
             let length = match file.len() {
                 ..MAX_INPUT => file.len().to_string(),
                 _ => "more".into(),
             };
-            Failure::verification(format!(
+            Failure::invalid_ciphertext(format!(
                 "a ciphertext of {} version {} has {size} bytes, as they are or in base64, and the \
                  input has {length}",
-                self.key.name(),
-                self.key.version()
+                key.name(),
+                key.version()
             ))
         })?;
         write(output, &self.open(&ciphertext).await??)
@@ -161,9 +164,9 @@ impl Decryptor<'_> {
 
     /// The outer error is that of the request, the inner one that of the ciphertext.
     async fn open(&self, ciphertext: &[u8]) -> Result<Result<Item, Failure>, Failure> {
-        let Self { client, key, options, context } = self;
-        match client.decrypt_oaep_with_report(key, &options.padding(), ciphertext, context).await {
-            Ok((plaintext, report)) => {
+        let Self { client, versions, options, context } = self;
+        match client.decrypt_oaep_trying(versions, &options.padding(), ciphertext, context).await {
+            Ok((plaintext, report, _)) => {
                 warn(client, &report);
                 Ok(Ok(plaintext))
             }

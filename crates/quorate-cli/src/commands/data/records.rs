@@ -5,6 +5,7 @@
 
 use super::{
     crypt::warnings,
+    derive::{NAME_THE_VERSION, Version},
     sealing::{Sealing, check_for_lines},
 };
 use crate::{
@@ -126,18 +127,27 @@ impl<'a> Records<'a> {
         this.client.each(lines.len(), call).await
     }
 
-    /// `version` is that of the options, which also holds for a line that names only its key.
+    /// `name` and `version` are those of the options, and each holds for a line that lacks its own.
     pub(super) async fn derive(
         &mut self,
         (items, mut lines): (&[[Item; 1]], Vec<Settings>),
         context: &EncryptionContext,
-        version: Option<KeyVersion>,
+        (name, version): (Option<&str>, Option<Version>),
     ) -> Results {
-        lines.iter_mut().for_each(|line| line.key_version = line.key_version.or(version));
+        for line in &mut lines {
+            // With a version among the options, their key is looked up already.
+            if version.is_none() && line.key.is_none() {
+                line.key = name.map(str::to_owned);
+            }
+            line.key_version = line.key_version.or(version.and_then(Version::number));
+        }
         let lines = &lines;
         let this = self.look_up(lines, false).await;
         let call = |at: usize| async move {
             let (line, context) = (&lines[at], merged(context, lines[at].context.as_ref())?);
+            if version.is_none() && line.key_version.is_none() {
+                return Err(Failure::usage(format!("no \"key_version\", and {NAME_THE_VERSION}")));
+            }
             let key = &this.key(line)?.key;
             let derived = this.client.derive_with_report(key, &items[at], &context).await?;
             let fields = super::derive::fields(key, &this.only(derived)?);
@@ -155,7 +165,7 @@ impl<'a> Records<'a> {
         let find = |at: usize| async move {
             match &names[at] {
                 (name, _) if seals => check_for_lines(client, client.key_facts(name).await?).await,
-                (name, Some(version)) => Ok(client.version_record(name, *version).await?.into()),
+                (name, Some(version)) => Ok(client.derivation_key(name, *version).await?.into()),
                 (name, None) => Ok(client.key_record(name).await?.into()),
             }
         };

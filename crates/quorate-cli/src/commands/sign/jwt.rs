@@ -10,7 +10,10 @@ use crate::{
     time::{now, seconds},
 };
 use clap::Args;
-use quorate_client::{MAX_SIGN_MESSAGE, jws::Object};
+use quorate_client::{
+    MAX_SIGN_MESSAGE,
+    jws::{Object, check_times},
+};
 use quorate_types::text;
 use serde_json::json;
 use std::{io::Read, path::PathBuf};
@@ -71,6 +74,7 @@ fn payload(text: &str, lifetime: Option<u32>) -> Result<String, Failure> {
         let (line, column) = (error.line(), error.column());
         Failure::usage(format!("the claims are no JSON object: see line {line}, column {column}"))
     })?;
+    check_times(&claims).map_err(Failure::usage)?;
     let Some(lifetime) = lifetime else {
         if !claims.contains_key("exp") {
             eprintln!("warning: this token never expires: add --expires, or the claim exp");

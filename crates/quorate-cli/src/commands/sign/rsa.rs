@@ -3,7 +3,9 @@
 use super::{
     Sign, SignFormat, Signer,
     encoding::{decode_digits, digest_with},
-    read_failure, write,
+    read_failure,
+    verify::first_match,
+    write,
 };
 use crate::{
     error::Failure,
@@ -76,24 +78,34 @@ impl RsaOptions {
         ))
     }
 
-    /// Verifies a bare signature: as it is, in hexadecimal digits or in base64.
-    pub(super) fn verify(self, key: &Key, from: impl Read, file: &[u8]) -> Result<(), Failure> {
+    /// Verifies a bare signature: as it is, in hexadecimal digits or in base64. Returns the version that
+    /// has made it.
+    pub(super) fn verify<'a>(
+        self,
+        versions: &'a [Key],
+        from: impl Read,
+        file: &[u8],
+    ) -> Result<&'a Key, Failure> {
+        let message = self.read(from)?;
+        first_match(versions, |key| self.verify_message(key, &message, file))
+    }
+
+    fn verify_message(self, key: &Key, message: &Message, file: &[u8]) -> Result<(), Failure> {
         let public = key.rsa_public_key().ok_or_else(|| Failure::new("the key is not for RSA"))?;
         let size = public.size();
         // Every text form is longer, so the length is unambiguous.
         let signature = if file.len() == size { Some(file.to_vec()) } else { decode_digits(file) };
         let signature = signature.filter(|bytes| bytes.len() == size).ok_or_else(|| {
-            Failure::verification(format!(
+            Failure::invalid_signature(format!(
                 "a signature of this RSA key has {size} bytes: as they are, in hexadecimal digits \
                  or in base64"
             ))
         })?;
-        let message = self.read(from)?;
         let is_pss = self.padding == Some(PaddingName::Pss);
         if is_pss && public.verify_pss_any_salt(self.hash(), message.digest(), &signature).is_ok() {
             return Ok(());
         }
-        key.verify_rsa(&message, &signature).map_err(|error| {
+        key.verify_rsa(message, &signature).map_err(|error| {
             let mut failure = Failure::from(error);
             failure.details.advice =
                 Some("an RSA signature verifies only with the --padding and --hash that made it");

@@ -20,11 +20,12 @@ use crate::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Args;
 use quorate_client::{
-    FormatError, Key, Signature, SignatureFileError, VersionStatus, ecdsa, minisign, ssh,
+    Client, FormatError, Key, Signature, SignatureFileError, VersionStatus, ecdsa, minisign, ssh,
 };
-use quorate_types::text;
+use quorate_types::{KeyVersion, text};
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeMap,
     io::Read,
     path::{Path, PathBuf},
 };
@@ -46,7 +47,7 @@ pub(crate) struct Verify {
     /// The key's name
     #[arg(long)]
     pub(crate) key: String,
-    /// The key's version (default: the one that signs)
+    /// Accept only this version (default: any enabled one)
     #[arg(long, value_name = "N")]
     pub(crate) key_version: Option<u32>,
     /// The signature: raw, DER, SSH, minisign or signify, over a file of any size
@@ -57,8 +58,8 @@ pub(crate) struct Verify {
     /// The namespace that an SSH signature must have
     #[arg(long, default_value = "file")]
     pub(crate) namespace: String,
-    /// Batch mode: convert lines of {"message": base64, "signature": base64} to {"good": true} or
-    /// an error, with an optional "id"
+    /// Batch mode: convert lines of {"message": base64, "signature": base64} to {"good": true,
+    /// "key_version": N} or an error, with an optional "id"
     #[arg(long)]
     pub(crate) jsonl: bool,
     /// Accept a version that is disabled or scheduled for deletion, without asking the cluster
@@ -74,34 +75,120 @@ pub(crate) struct Verify {
 /// With exit code 5 if it does not verify.
 pub(crate) async fn run(cx: &Context, args: &Verify) -> Result<Option<Report>, Failure> {
     let client = cx.client()?;
-    let (key, status) = if args.allow_retired {
-        (key(&client, &args.key, args.key_version).await?, None)
-    } else {
-        let (key, status) = client.key_with_status(&args.key, version(args.key_version)?).await?;
-        (key, Some(status))
+    let mut signers = Signers::find(&client, args).await?;
+    let from = Input::open(args.message.path(), None)?;
+    // clap allows `--signature` to be absent only with `--jsonl`.
+    let Some(signature) = &args.signature else {
+        let verify = async |items: Vec<[Item; 2]>| {
+            let mut results: Vec<LineResult> = Vec::with_capacity(items.len());
+            for item in &items {
+                let signer = verify_line(&signers.versions, args, item).cloned();
+                let signer = signers.judge(&client, signer).await;
+                results.push(signer.map(|key| good_line(&key)));
+            }
+            Ok(results)
+        };
+        let output = from.output(Content::Public)?;
+        return jsonl::run(from, output, ["message", "signature"], verify).await.map(|()| None);
     };
-    args.rsa.check_key(&key)?;
-    status.map_or(Ok(()), |status| refuse_retired(&key, status))?;
-    let verified = verify(&key, args).await;
-    verified.map_err(|mut failure| {
-        let newest = key.version().get();
-        // A signature does not name its version, so a rotation is a likely cause.
-        if failure.code == code::VERIFICATION && args.key_version.is_none() && newest > 1 {
-            let older = newest - 1;
-            failure.message +=
-                &format!("; for a signature from before the rotation say --key-version {older}");
+    let verified = verify_file(&signers.versions, from, &read(signature)?, args);
+    let good = verified.map_err(|failure| signers.explain(failure))?;
+    require_namespace(args, good.format)?;
+    let (report, signer) = (good.report(), good.key.clone());
+    signers.judge(&client, Ok(signer)).await?;
+    Ok(Some(report))
+}
+
+/// The versions that may have made a signature. They are listed first, since a pipe can be read only once.
+struct Signers {
+    /// The likeliest first. Retired ones are among them, so that a refusal can give the true reason.
+    versions: Vec<Key>,
+    /// The failure for which the list lacks versions.
+    gap: Option<Failure>,
+    /// Whether the signatures of a version count, for those that have made one.
+    verdicts: BTreeMap<KeyVersion, Result<(), Failure>>,
+    /// The status of the first version, or `None` with `--allow-retired`.
+    first_status: Option<VersionStatus>,
+}
+
+impl Signers {
+    async fn find(client: &Client, args: &Verify) -> Result<Self, Failure> {
+        let (first, first_status) = if args.allow_retired {
+            (key(client, &args.key, args.key_version).await?, None)
+        } else {
+            let (key, status) =
+                client.key_with_status(&args.key, version(args.key_version)?).await?;
+            (key, Some(status))
+        };
+        args.rsa.check_key(&first)?;
+        let others = match args.key_version {
+            Some(_) => Ok(Vec::new()),
+            None => other_versions(client, &first).await,
+        };
+        let gap = others.as_ref().err().cloned();
+        let versions = [first].into_iter().chain(others.unwrap_or_default()).collect();
+        Ok(Self { versions, gap, verdicts: BTreeMap::new(), first_status })
+    }
+
+    /// Refuses a signature whose version is retired.
+    async fn judge(
+        &mut self,
+        client: &Client,
+        signer: Result<Key, Failure>,
+    ) -> Result<Key, Failure> {
+        let key = signer.map_err(|failure| self.explain(failure))?;
+        let Some(first_status) = self.first_status else { return Ok(key) };
+        let version = key.version();
+        if !self.verdicts.contains_key(&version) {
+            let status = match version == self.versions[0].version() {
+                true => first_status,
+                false => client.key_with_status(key.name().as_str(), Some(version)).await?.1,
+            };
+            self.verdicts.insert(version, refuse_retired(&key, status));
         }
-        failure
-    })
+        self.verdicts[&version].clone().map(|()| key)
+    }
+
+    /// A signature is not known to be false while a version that may have made it is out of reach.
+    fn explain(&self, failure: Failure) -> Failure {
+        self.gap.clone().filter(|_| failure.code == code::VERIFICATION).unwrap_or(failure)
+    }
+}
+
+/// Returns all versions but the one that signs, from the newest down.
+async fn other_versions(client: &Client, signer: &Key) -> Result<Vec<Key>, Failure> {
+    // The look-up has pinned the newest version, which may be published ahead.
+    let newest = client.pinned_key(signer.name().as_str())?.unwrap_or_else(|| signer.clone());
+    let mut versions = client.versions(&newest).await?;
+    versions.retain(|key| key.version() != signer.version());
+    versions.reverse();
+    Ok(versions)
+}
+
+/// Returns the first version that passes a check, or else the failure of the first.
+pub(super) fn first_match(
+    versions: &[Key],
+    mut check: impl FnMut(&Key) -> Result<(), Failure>,
+) -> Result<&Key, Failure> {
+    let mut first = None;
+    for key in versions {
+        match check(key) {
+            Ok(()) => return Ok(key),
+            Err(failure) => first = first.or(Some(failure)),
+        }
+    }
+    Err(first.unwrap_or_else(|| Failure::new("the key has no version")))
 }
 
 fn refuse_retired(key: &Key, status: VersionStatus) -> Result<(), Failure> {
     let (name, version) = (key.name(), key.version());
     if status.is_retired {
-        return Err(Failure::verification(format!(
-            "{name} version {version} is disabled or scheduled for deletion; to accept its \
-             signatures anyway, say --allow-retired"
-        )));
+        return Err(Failure::from(key.retired_signature()).reworded(|_| {
+            format!(
+                "{name} version {version} is disabled or scheduled for deletion; to accept its \
+                 signatures anyway, say --allow-retired"
+            )
+        }));
     }
     if !status.is_fresh {
         eprintln!(
@@ -111,45 +198,39 @@ fn refuse_retired(key: &Key, status: VersionStatus) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
-    let from = Input::open(args.message.path(), None)?;
-    // clap allows `--signature` to be absent only with `--jsonl`.
-    let Some(signature) = &args.signature else {
-        let verify = async |items: Vec<[Item; 2]>| {
-            Ok(items.iter().map(|i| verify_line(key, args, i)).collect())
-        };
-        let output = from.output(Content::Public)?;
-        return jsonl::run(from, output, ["message", "signature"], verify).await.map(|()| None);
+/// Verifies a signature in any format that the key has. All versions of a key have one algorithm.
+fn verify_file<'a>(
+    versions: &'a [Key],
+    from: impl Read,
+    file: &[u8],
+    args: &Verify,
+) -> Result<Good<'a>, Failure> {
+    let is_rsa = versions[0].rsa_public_key().is_some();
+    let is_ecdsa = versions[0].ecdsa_public_key().is_some();
+    // Of their signatures, only SSH's have armour. Anything else is taken for a bare one.
+    let ssh_text = text::decode(file).ok().filter(|text| ssh::looks_so(text));
+    let (key, format) = match ssh_text {
+        Some(text) if is_rsa || is_ecdsa => {
+            args.rsa.check_ssh()?;
+            (verify_ssh(versions, &args.namespace, from, &text)?, SignFormat::Ssh)
+        }
+        None if is_rsa => (args.rsa.verify(versions, from, file)?, SignFormat::Raw),
+        None if is_ecdsa => verify_bare_ecdsa(versions, from, file)?,
+        _ => match parse(file).map_err(malformed)? {
+            ParsedSignature::Raw(signature) => {
+                (Key::find_stream_signer(versions, from, &signature)?, SignFormat::Raw)
+            }
+            ParsedSignature::Ssh(text) => {
+                (verify_ssh(versions, &args.namespace, from, &text)?, SignFormat::Ssh)
+            }
+            ParsedSignature::Minisign(text) => {
+                let (key, trusted) =
+                    Key::find_minisign_signer(versions, from, &text).map_err(unverified)?;
+                return Ok(Good { key, format: SignFormat::Minisign, trusted });
+            }
+        },
     };
-    let file = read(signature)?;
-    if key.public().rsa_public_key().is_some() {
-        let format = verify_rsa(key, from, &file, args)?;
-        require_namespace(args, format)?;
-        return Ok(Some(Good { key, format, trusted: None }.report()));
-    }
-    if let Some(public) = key.ecdsa_public_key() {
-        let format = verify_ecdsa(key, &public, from, &file, &args.namespace)?;
-        require_namespace(args, format)?;
-        return Ok(Some(Good { key, format, trusted: None }.report()));
-    }
-    // Of the formats for Ed25519, only minisign has a signed comment.
-    let mut trusted = None;
-    let format = match parse(&file).map_err(malformed)? {
-        ParsedSignature::Raw(signature) => {
-            key.verify_stream(from, &signature)?;
-            SignFormat::Raw
-        }
-        ParsedSignature::Ssh(text) => {
-            key.verify_ssh(&args.namespace, from, &text).map_err(unverified)?;
-            SignFormat::Ssh
-        }
-        ParsedSignature::Minisign(text) => {
-            trusted = key.verify_minisign(from, &text).map_err(unverified)?;
-            SignFormat::Minisign
-        }
-    };
-    require_namespace(args, format)?;
-    Ok(Some(Good { key, format, trusted }.report()))
+    Ok(Good { key, format, trusted: None })
 }
 
 /// Refuses a signature without a namespace if one is demanded: it may be meant for anything else.
@@ -158,7 +239,9 @@ fn require_namespace(args: &Verify, format: SignFormat) -> Result<(), Failure> {
         return Ok(());
     }
     let format = format.as_str();
-    Err(Failure::verification(format!("--namespace needs an SSH signature; this one is {format}")))
+    Err(Failure::invalid_signature(format!(
+        "--namespace needs an SSH signature; this one is {format}"
+    )))
 }
 
 /// A signature that verifies.
@@ -189,75 +272,72 @@ impl Render for Good<'_> {
     }
 }
 
-/// Verifies an RSA signature, bare or in SSH's format, and returns that format.
-fn verify_rsa(
-    key: &Key,
-    from: impl Read,
-    file: &[u8],
-    args: &Verify,
-) -> Result<SignFormat, Failure> {
-    let Some(text) = text::decode(file).ok().filter(|text| ssh::looks_so(text)) else {
-        return args.rsa.verify(key, from, file).map(|()| SignFormat::Raw);
-    };
-    args.rsa.check_ssh()?;
-    key.verify_ssh(&args.namespace, from, &text).map_err(unverified)?;
-    Ok(SignFormat::Ssh)
-}
-
-/// Verifies an ECDSA signature in any format, and returns that format.
-fn verify_ecdsa(
-    key: &Key,
-    public: &ecdsa::PublicKey,
-    from: impl Read,
-    file: &[u8],
+/// An SSH signature contains its public key, so only the version with that key reads the file.
+fn verify_ssh<'a>(
+    versions: &'a [Key],
     namespace: &str,
-) -> Result<SignFormat, Failure> {
-    // Only an ssh signature has armour. Anything else is taken for a bare one.
-    let Some(text) = text::decode(file).ok().filter(|text| ssh::looks_so(text)) else {
-        return verify_bare_ecdsa(key, public, from, file);
-    };
-    key.verify_ssh(namespace, from, &text).map_err(unverified)?;
-    Ok(SignFormat::Ssh)
+    mut from: impl Read,
+    text: &str,
+) -> Result<&'a Key, Failure> {
+    let mut first = None;
+    for key in versions {
+        match key.verify_ssh(namespace, &mut from, text) {
+            Ok(()) => return Ok(key),
+            Err(SignatureFileError::Format(error)) => first = first.or(Some(malformed(error))),
+            Err(error) => return Err(unverified(error)),
+        }
+    }
+    Err(first.unwrap_or_else(|| Failure::new("the key has no version")))
 }
 
-fn verify_bare_ecdsa(
-    key: &Key,
-    public: &ecdsa::PublicKey,
+fn verify_bare_ecdsa<'a>(
+    versions: &'a [Key],
     from: impl Read,
     file: &[u8],
-) -> Result<SignFormat, Failure> {
+) -> Result<(&'a Key, SignFormat), Failure> {
     let encoded = Encoded::read(file).map_err(malformed)?;
     let digest = digest(from).map_err(|e| read_failure(&e))?;
     let (Encoded::Der(signature) | Encoded::Raw(signature) | Encoded::Recoverable(signature, _)) =
         encoded;
-    key.verify_ecdsa_digest(&digest, &signature)?;
-    match encoded {
-        Encoded::Der(_) => Ok(SignFormat::Der),
-        Encoded::Raw(_) => Ok(SignFormat::Raw),
-        Encoded::Recoverable(_, id) if signature.recovery_id(public, &digest) == Ok(id) => {
-            Ok(SignFormat::Recoverable)
+    let key = first_match(versions, |key| Ok(key.verify_ecdsa_digest(&digest, &signature)?))?;
+    let recovers = |public: ecdsa::PublicKey, id| signature.recovery_id(&public, &digest) == Ok(id);
+    let format = match encoded {
+        Encoded::Der(_) => SignFormat::Der,
+        Encoded::Raw(_) => SignFormat::Raw,
+        Encoded::Recoverable(_, id) if key.ecdsa_public_key().is_some_and(|p| recovers(p, id)) => {
+            SignFormat::Recoverable
         }
         // A wallet would attribute this signature to another key.
-        Encoded::Recoverable(..) => Err(Failure::verification("the recovery id is wrong")),
-    }
+        Encoded::Recoverable(..) => {
+            return Err(Failure::invalid_signature("the recovery id is wrong"));
+        }
+    };
+    Ok((key, format))
 }
 
-/// Verifies one line of a batch.
-fn verify_line(key: &Key, args: &Verify, [message, signature]: &[Item; 2]) -> LineResult {
-    let good = serde_json::Map::from_iter([("good".to_owned(), json!(true))]);
-    if key.public().rsa_public_key().is_some() {
-        return args.rsa.verify(key, &message[..], signature).map(|()| good);
+/// Verifies one line of a batch, and returns the version that has signed it.
+fn verify_line<'a>(
+    versions: &'a [Key],
+    args: &Verify,
+    [message, signature]: &[Item; 2],
+) -> Result<&'a Key, Failure> {
+    if versions[0].rsa_public_key().is_some() {
+        return args.rsa.verify(versions, &message[..], signature);
     }
-    if let Some(public) = key.ecdsa_public_key() {
-        return verify_bare_ecdsa(key, &public, &message[..], signature).map(|_| good);
+    if versions[0].ecdsa_public_key().is_some() {
+        return Ok(verify_bare_ecdsa(versions, &message[..], signature)?.0);
     }
     // Otherwise the signature is Ed25519's: R ‖ S, with 32 bytes each.
     let signature: Signature = signature[..].try_into().map_err(|_| {
         let length = signature.len();
         malformed(FormatError(format!("a raw signature has 64 bytes, got {length}")))
     })?;
-    key.verify_signature(message, &signature)?;
-    Ok(good)
+    first_match(versions, |key| Ok(key.verify_signature(message, &signature)?))
+}
+
+fn good_line(key: &Key) -> serde_json::Map<String, Value> {
+    let fields = [("good", json!(true)), ("key_version", json!(key.version().get()))];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
@@ -309,13 +389,13 @@ fn unverified(error: SignatureFileError) -> Failure {
     match error {
         SignatureFileError::Read(error) => read_failure(&error),
         SignatureFileError::Call(error) => error.into(),
-        malformed => Failure::verification(malformed),
+        malformed => Failure::invalid_signature(malformed),
     }
 }
 
-/// A malformed signature has the same exit code as a false one.
+/// A malformed signature has the same codes as a false one.
 fn malformed(error: FormatError) -> Failure {
-    Failure::verification(error)
+    Failure::invalid_signature(error)
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ impl Surplus {
             _ => None,
         };
         match cause.and_then(|cause| cause.downcast_ref()) {
-            Some(surplus @ Self::Ciphertext) => Failure::verification(surplus),
+            Some(surplus @ Self::Ciphertext) => Failure::invalid_ciphertext(surplus),
             Some(surplus @ Self::Text(_)) => Failure::usage(surplus),
             None => error.into(),
         }

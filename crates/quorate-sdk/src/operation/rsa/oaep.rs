@@ -13,9 +13,9 @@ use zeroize::Zeroizing;
 
 /// # Decrypt and sign with RSA
 impl Client {
-    /// Decrypts an RSA-OAEP ciphertext under the newest version of a key. A ciphertext does not name
-    /// its version, so after a rotation this call fails for earlier ones. Store the version with a
-    /// ciphertext that you keep, and use [`Client::decrypt_oaep_with_report`]:
+    /// Decrypts an RSA-OAEP ciphertext. It does not name its version, so this call tries the enabled
+    /// ones, from the newest down. Nodes log and count each try as a use. If you have stored the version,
+    /// [`Client::decrypt_oaep_with_report`] needs only one:
     ///
     /// ```no_run
     /// use quorate_sdk::{EncryptionContext, rsa::Oaep};
@@ -39,8 +39,37 @@ impl Client {
         oaep: &Oaep,
         ciphertext: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, Error> {
-        let (key, context) = (self.key_record(key).await?, EncryptionContext::default());
-        Ok(self.decrypt_oaep_with_report(&key, oaep, ciphertext, &context).await?.0)
+        let versions = self.versions_to_try(self.key_record(key).await?).await?;
+        let context = EncryptionContext::default();
+        Ok(self.decrypt_oaep_trying(&versions, oaep, ciphertext, &context).await?.0)
+    }
+
+    /// Decrypts under the first of these versions that opens the ciphertext, and returns that version
+    /// too. Not a stable interface.
+    ///
+    /// # Security
+    /// Every bad ciphertext is tried with the same versions and gets the same error. So the further tries
+    /// tell a caller no more than calls that name those versions would.
+    ///
+    /// # Errors
+    /// The same as for [`Client::decrypt_oaep`].
+    #[doc(hidden)]
+    pub async fn decrypt_oaep_trying<'a>(
+        &self,
+        versions: &'a [Key],
+        oaep: &Oaep,
+        ciphertext: &[u8],
+        context: &EncryptionContext,
+    ) -> Result<(Zeroizing<Vec<u8>>, Report, &'a Key), Error> {
+        let mut failure = Error::internal("there is no version to try");
+        for key in versions {
+            match self.decrypt_oaep_with_report(key, oaep, ciphertext, context).await {
+                Ok((plaintext, report)) => return Ok((plaintext, report, key)),
+                Err(error @ Error::Ciphertext(_)) => failure = error,
+                Err(error) => return Err(error),
+            }
+        }
+        Err(failure)
     }
 
     /// Decrypts like [`Client::decrypt_oaep`] under a given version, and reports which nodes answered

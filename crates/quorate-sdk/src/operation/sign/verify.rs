@@ -20,23 +20,44 @@ impl Key {
     ///
     /// # Errors
     /// The same as for [`Key::verify_signature`], and [`Error::Io`] from the reader.
-    pub fn verify_stream(
-        &self,
+    pub fn verify_stream(&self, message: impl Read, signature: &Signature) -> Result<(), Error> {
+        Self::find_stream_signer(std::slice::from_ref(self), message, signature).map(drop)
+    }
+
+    /// Does [`Key::verify_stream`] for several versions in one pass over the message, and returns the one
+    /// that has signed. Not a stable interface.
+    ///
+    /// # Errors
+    /// The error of the first version.
+    #[doc(hidden)]
+    pub fn find_stream_signer<'a>(
+        versions: &'a [Self],
         mut message: impl Read,
         signature: &Signature,
-    ) -> Result<(), Error> {
-        self.must_be_ed25519()?;
-        let verifier = StreamVerifier::new(self.public_key(), signature);
-        let mut verifier = verifier.map_err(|e| self.mismatch(&e))?;
+    ) -> Result<&'a Self, Error> {
+        let mut verifiers = Vec::with_capacity(versions.len());
+        for key in versions {
+            key.must_be_ed25519()?;
+            let verifier = StreamVerifier::new(key.public_key(), signature);
+            verifiers.push(verifier.map_err(|e| key.mismatch(&e))?);
+        }
         let mut buffer = vec![0; 64 * 1024];
         loop {
             match message.read(&mut buffer) {
-                Ok(0) => return verifier.finish().map_err(|e| self.mismatch(&e)),
-                Ok(length) => verifier.update(&buffer[..length]),
+                Ok(0) => break,
+                Ok(length) => verifiers.iter_mut().for_each(|v| v.update(&buffer[..length])),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(Error::Io { what: "the message", error }),
             }
         }
+        let mut mismatch = None;
+        for (key, verifier) in versions.iter().zip(verifiers) {
+            match verifier.finish() {
+                Ok(()) => return Ok(key),
+                Err(error) => mismatch = mismatch.or_else(|| Some(key.mismatch(&error))),
+            }
+        }
+        Err(mismatch.unwrap_or_else(|| Error::internal("there is no version to try")))
     }
 
     /// Refuses a key of another suite, before any node is asked.

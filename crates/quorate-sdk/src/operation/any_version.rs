@@ -1,0 +1,107 @@
+//! The search for the version behind a signature or a bare ciphertext, neither of which names it.
+
+use crate::{client::Client, error::Error, key::Key};
+use quorate_types::KeyVersion;
+
+/// # Find the version behind a signature
+impl Client {
+    /// Verifies a signature under whichever version of a key has made it, and returns that version.
+    /// `check` is one of the verifications of [`Key`].
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_sdk::Client, signature: [u8; 64]) -> Result<(), quorate_sdk::Error> {
+    /// let signer = client.verify("release", |key| key.verify_signature(b"v1.0", &signature)).await?;
+    /// println!("signed by version {}", signer.version());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// A signature of the version that signs now costs the same as [`Client::key`]. Any other costs
+    /// one more look-up. To accept only one version, use [`Client::verification_key`].
+    ///
+    /// # Errors
+    /// [`Error::Signature`] if no version has made the signature, or a retired one has; any other
+    /// error of `check`; otherwise as for [`Client::key`].
+    pub async fn verify(
+        &self,
+        name: &str,
+        mut check: impl FnMut(&Key) -> Result<(), Error>,
+    ) -> Result<Key, Error> {
+        let (signer, status) = self.key_with_status(name, None).await?;
+        let mismatch = match check(&signer) {
+            Ok(()) if status.is_retired => return Err(signer.retired_signature()),
+            Ok(()) => return Ok(signer),
+            Err(mismatch @ Error::Signature { .. }) => mismatch,
+            Err(error) => return Err(error),
+        };
+        let mut find = |keys: Vec<Key>| keys.into_iter().rfind(|key| check(key).is_ok());
+        let found = match find(self.earlier_versions(&signer).await?) {
+            Some(key) => key,
+            None => find(self.later_versions(&signer).await?).ok_or(mismatch)?,
+        };
+        self.verification_key(found.name().as_str(), Some(found.version())).await
+    }
+
+    /// Returns the versions before `known`, ascending. Pinned ones cost no look-up. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// As for [`Client::versions`].
+    #[doc(hidden)]
+    pub async fn earlier_versions(&self, known: &Key) -> Result<Vec<Key>, Error> {
+        let mut versions = self.versions(known).await?;
+        versions.retain(|key| key.version() < known.version());
+        Ok(versions)
+    }
+
+    /// Returns the versions after `known`, ascending and past every cache. In an outage they are the
+    /// pinned ones. It is the last step of a search. Not a stable interface.
+    ///
+    /// # Errors
+    /// As for [`Client::versions`], and if any version is out of reach: it may be the wanted one.
+    #[doc(hidden)]
+    pub async fn later_versions(&self, known: &Key) -> Result<Vec<Key>, Error> {
+        let name = known.name();
+        let newest = match self.pin_for_outage(name, None) {
+            Some(pinned) => pinned,
+            None => match self.0.newest_key(name, true).await {
+                Err(error) if error.is_outage() || error.is_denied() => {
+                    self.pinned_record(name.clone(), None)?.ok_or(error)?
+                }
+                newest => newest?,
+            },
+        };
+        let mut versions = self.versions(&newest).await?;
+        for version in Box::pin(self.unreachable_versions(&versions)).await {
+            versions.push(self.0.key_version(name, version).await?);
+        }
+        versions.retain(|key| key.version() > known.version());
+        Ok(versions)
+    }
+
+    /// Returns the versions that nodes still serve, from the newest down. If they serve none, it is the
+    /// newest alone, so that their refusal gives the reason. Not a stable interface.
+    ///
+    /// # Errors
+    /// As for [`Client::versions`] and [`Client::version_status`].
+    #[doc(hidden)]
+    pub async fn versions_to_try(&self, newest: Key) -> Result<Vec<Key>, Error> {
+        if newest.version() == KeyVersion::FIRST {
+            return Ok(vec![newest]);
+        }
+        let (state, _) = self.last_state(&newest).await?;
+        let mut versions = self.versions(&newest).await?;
+        versions.retain(|key| !crate::key::state::is_retired(&state, key.version()));
+        versions.reverse();
+        Ok(if versions.is_empty() { vec![newest] } else { versions })
+    }
+}
+
+impl Key {
+    /// Returns the error for a signature of this version once it is retired. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retired_signature(&self) -> Error {
+        self.mismatch(&"this version is disabled or scheduled for deletion")
+    }
+}
