@@ -203,7 +203,7 @@ services:
     <<: *server
     profiles: [postgres]
     depends_on: {coordinator: {condition: service_healthy}, postgres: {condition: service_healthy}}
-    command: [sh, -c, 'exec quorate-gateway transit --listen 0.0.0.0:8200 --allow-plaintext --token-file /data/token --strict-tokens --store "$$STORE" --kv-key store']
+    command: [sh, -c, 'exec quorate-gateway transit --listen 0.0.0.0:8200 --allow-plaintext --token-file /data/token --key-manager transit.token=default --store "$$STORE" --kv-key store']
     environment:
       QUORATE_HOME: /operator/client
       QUORATE_STATE: /data

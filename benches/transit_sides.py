@@ -99,7 +99,7 @@ def start_quorate(launch: Launcher, purpose: str, name: str = "Quorate", program
         cluster.create_key(purpose, "records")
         cluster.create_key("sign", "signer")
         gateway = start_gateway(launch)
-        mandated = start_gateway(launch, f"--key-prefix={cluster.give_mandate(quota=QUOTA)}")
+        mandated = start_gateway(launch, f"--key-prefix={cluster.give_mandate(quota=QUOTA)}", "--key-manager=gateway=transit")
     nodes = list(cluster.nodes.values())
     servers = {"gateway": [gateway.server], "coordinator": [cluster.coordinator], "nodes": nodes}
     return Side(name, gateway, servers, mandated)

@@ -57,7 +57,7 @@ class Gateway:
             token.touch(0o600)
             token.write_text(secrets.token_hex(32))
         self._token = token.read_text()
-        mandate = f" --key-prefix {prefix}" if prefix else ""
+        mandate = f" --key-prefix {prefix} --key-manager gateway=transit" if prefix else ""
         self._port = start_door(cluster, f"transit --token-file token{mandate}")
         self._cluster, self.name = cluster, f"gateway-{self._port}"
 

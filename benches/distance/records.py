@@ -66,7 +66,7 @@ def _in_rust(cluster: Cluster, page: list[Record]) -> Action:
 
 
 def _through_gateway(cluster: Cluster, page: list[Record]) -> Action:
-    port = start_door(cluster, "api")
+    port = start_door(cluster, "api --allow-anonymous")
     items = [{"ciphertext": b64(record.ciphertext), "context": record.context} for record in page]
 
     def open_page() -> None:

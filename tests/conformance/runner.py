@@ -203,7 +203,7 @@ class Runner:
             launch, port = Launcher(self._cluster, folder), free_port()
             stack.callback(launch.kill)
             launch.home, target = home, f"127.0.0.1:{port}"
-            flags = ("--listen", target, "--refresh-ms=1000")
+            flags = ("--listen", target, "--allow-anonymous", "--refresh-ms=1000")
             gateway = await asyncio.to_thread(launch.gateway, "api", *flags, endpoint=port)
             assert gateway.process
             pids.append(gateway.process.pid)

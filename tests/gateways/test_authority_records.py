@@ -236,7 +236,8 @@ def test_folder_warns_of_a_store_key(cluster: Cluster) -> None:
     warning = "--store-key has no effect on the folder"
     assert warning in attempt(new_authority(cluster), "list --store-key unused")[1]
     create = (BIN / "quorate-gateway", "store", "create", "new", "--store-key=unused", "--home", cluster.home)
-    assert warning in run(*create).stderr.decode()
+    refused = run(*create, check=False)
+    assert refused.returncode == 78 and warning in refused.stderr.decode()
 
 
 def test_records_move_to_a_database_that_issuers_share(

@@ -35,12 +35,12 @@ def gateways(module_launch: Launcher, cluster: Cluster, curve_keys: None, rsa_ke
     authority, socket = Authority(folder), folder / "api.sock"
     managed = ("--key-prefix", prefix, "--key-manager=gateway=api")
     guarded = (*authority.mutual_tls(), "--token-file", write_secret(folder / "tokens", TOKEN))
-    module_launch.gateway("api", f"--listen=127.0.0.1:{plain}", *managed, endpoint=plain)
+    module_launch.gateway("api", f"--listen=127.0.0.1:{plain}", "--allow-anonymous", *managed, endpoint=plain)
     module_launch.gateway("api", f"--listen=127.0.0.1:{secure}", *guarded, endpoint=secure)
     module_launch.gateway("api", "--socket", socket, endpoint=socket)
     aging = free_port()
     module_launch.gateway(
-        "api", f"--listen=127.0.0.1:{aging}", "--max-connection-age-seconds=1", endpoint=aging
+        "api", f"--listen=127.0.0.1:{aging}", "--allow-anonymous", "--max-connection-age-seconds=1", endpoint=aging
     )
     return {
         **keys,
@@ -74,7 +74,7 @@ def node_application(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def examples(package: str, language: str, gateways: dict[str, str]) -> list[str]:
     """Returns the code in a package's README, with the address and the keys of these tests."""
     text = (ROOT / "clients" / package / "README.md").read_text()
-    for shown, name in {"http://127.0.0.1:8300": "HTTP", "demo": "DECRYPT", "demo-sign": "SIGN"}.items():
+    for shown, name in {"unix:api.sock": "HTTP", "demo": "DECRYPT", "demo-sign": "SIGN"}.items():
         text = text.replace(f'"{shown}"', f'"{gateways[name]}"')
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", text)
 

@@ -43,6 +43,7 @@ cache_days = 3
 former_ids = {{ {FORMER_ID} = 1 }}
 allow = [
     {{ issuer = "{ISSUER}", users = ["{ADA}", "kim@contoso.example", "scanner-id"] }},
+    {{ issuer = "{ISSUER}", users = ["kim@contoso.example"], user_claim = "email" }},
     {{ issuer = "{ISSUER}", roles = ["Board.Read"], groups = ["directors"] }},
     {{ issuer = "{PARTNER}", users = ["pat@partner.example"] }},
 ]
@@ -124,6 +125,7 @@ def test_admitted_users_decrypt_and_nodes_log_them(cluster: Cluster, dke: Dke) -
         ({"email": "kim@contoso.example", "aud": f"{DKE_URL}/"}, "kim@contoso.example", {}),
         ({"oid": "scanner-id"}, "scanner-id", {"object-id": "scanner-id"}),
         ({"upn": "bo\n\x1b[2j", "roles": ["Other", "Board.Read"]}, "bo\n\x1b[2j", {"role": "Board.Read"}),
+        ({"email": ADA, "oid": "8", "roles": ["Board.Read"]}, "8", {"object-id": "8", "role": "Board.Read"}),
         ({"upn": "cy", "groups": ["staff", "directors"]}, "cy", {"group": "directors"}),
         ({"upn": "pat@partner.example", "iss": PARTNER}, "pat@partner.example", {"issuer": PARTNER}),
     )
@@ -195,9 +197,8 @@ def test_rule_chooses_the_claim_that_names_its_users(dke: Dke) -> None:
     kid, public = dke.public_key("strict")
     assert opens(dke.decrypt(kid, protect(public)))
     assert dke.decrypt(kid, protect(public), eve).status_code == 403
-    assert opens(dke.decrypt(dke.public_key("Board")[0], protect(public), eve))
-    warnings = [json.loads(line) for line in dke.server.log().splitlines() if "user_claim" in line]
-    assert {warning["fields"]["key"] for warning in warnings} == {"Board", "signs"}
+    unstated = dke.decrypt(dke.public_key("Board")[0], protect(public), eve)
+    assert unstated.status_code == 403 and "user_claim" in unstated.text
 
 
 def test_bad_ciphertexts_have_one_error(dke: Dke) -> None:

@@ -11,6 +11,7 @@ import pytest
 from harness import ROOT, Cluster, Launcher, eventually, free_port, run, write_secret
 from migration_guide import Manual
 from transit_client import (
+    MANAGER,
     TOKEN,
     Transit,
     b64,
@@ -141,6 +142,7 @@ def test_pkcs1v15_ciphertexts_move(cluster: Cluster, launch: Launcher, vault: Tr
     key, token = cluster.create_key("wrap"), write_secret(launch.path / "old", TOKEN)
     vault.write(f"keys/{key}", type="rsa-2048")
     old = vault.write(f"encrypt/{key}", plaintext=SECRET, padding_scheme="pkcs1v15")["ciphertext"]
+    cluster.rotate(key)
     gateway = start_gateway(
         launch, f"--old-server={vault.url}", f"--old-key={key}", "--old-token-file", token
     )
@@ -161,7 +163,9 @@ def test_second_mount_moves(cluster: Cluster, launch: Launcher, vault: Transit, 
     old = vault.write(f"/{mount}/encrypt/{key}", plaintext=SECRET)["ciphertext"]
     if has_mandate:
         prefix = cluster.give_mandate()
-        options = (f"--key-prefix={prefix}", f"--old-key={prefix}{mount}.1/{key}.1={mount}/{key}")
+        options = (f"--key-prefix={prefix}", MANAGER, f"--old-key={prefix}{mount}.1/{key}.1={mount}/{key}")
+    else:
+        cluster.rotate(key)
     gateway = start_gateway(launch, f"--old-server={vault.url}", "--old-token-file", token, *options)
     if has_mandate:
         gateway.write(f"/sys/mounts/{mount}", type="transit")
@@ -173,7 +177,7 @@ def test_second_mount_moves(cluster: Cluster, launch: Launcher, vault: Transit, 
 
 def test_failed_copy_leaves_the_right_settings(cluster: Cluster, launch: Launcher, vault: Transit) -> None:
     store = ("--store", launch.path / "store", "--create-store", "--kv-key", cluster.create_key("wrap"))
-    gateway, token = start_gateway(launch, *store), write_secret(launch.path / "token", TOKEN)
+    gateway, token = start_gateway(launch, *store, MANAGER), write_secret(launch.path / "token", TOKEN)
     for server in (vault, gateway):
         enable_versions(server, "failing")
     for name, values in {"large": ["b" * 70_000], "lowered": ["b", "b" * 70_000], "small": ["b"]}.items():
@@ -199,7 +203,7 @@ def test_failed_copy_leaves_the_right_settings(cluster: Cluster, launch: Launche
 
 def test_version_1_request_gets_vaults_hint(cluster: Cluster, launch: Launcher, vault: Transit) -> None:
     store = ("--store", launch.path / "store", "--create-store", "--kv-key", cluster.create_key("wrap"))
-    for server in (vault, start_gateway(launch, *store)):
+    for server in (vault, start_gateway(launch, *store, MANAGER)):
         enable_versions(server, "hinting")
         for method, body in (("GET", None), ("PUT", {"a": "b"})):
             reply = server.request(method, "/hinting/team/db", body)
@@ -209,7 +213,7 @@ def test_version_1_request_gets_vaults_hint(cluster: Cluster, launch: Launcher, 
 
 def test_copy_names_what_it_leaves_behind(cluster: Cluster, launch: Launcher, vault: Transit) -> None:
     store = ("--store", launch.path / "store", "--create-store", "--kv-key", cluster.create_key("wrap"))
-    gateway, token = start_gateway(launch, *store), write_secret(launch.path / "token", TOKEN)
+    gateway, token = start_gateway(launch, *store, MANAGER), write_secret(launch.path / "token", TOKEN)
 
     def copy(old: str, new: str, *options: str) -> str:
         mounts = (f"{vault.url}/{old}", token, f"{gateway.url}/{new}", token)

@@ -28,7 +28,7 @@ from harness import (
     write_secret,
 )
 from migration_guide import Manual
-from transit_client import ROLE, TOKEN, Transit, b64, payload, start_gateway
+from transit_client import MANAGER, ROLE, TOKEN, Transit, b64, payload, start_gateway
 
 CONTEXT = {"context": b64(b"tenant")}
 # The gateway's keys, with their purposes. The old server's key is `plain`, except for the first.
@@ -116,6 +116,7 @@ def shared_move(cluster: Cluster, module_launch: Launcher, bao: Transit) -> Iter
     flags += [f"--old-token-file={write_secret(module_launch.path / 'old-token', TOKEN)}"]
     for key, purpose in KEYS.items():
         cluster.create_key(purpose, key)
+        flags += [f"--allow-version-overlap={key}"]
         flags += [f"--old-key={key}" if purpose == "derive" else f"--old-key={key}=transit/plain"]
     cluster.operator("key", "describe", "moved-derive", "--tag=transit.convergent_encryption=true")
     yield Move(bao, relay, start_gateway(module_launch, *flags), metrics)
@@ -147,7 +148,7 @@ def test_old_token_follows_its_file(
 
 
 @pytest.mark.parametrize("tells_version", [True, False])
-def test_overlapping_versions_are_announced(
+def test_overlapping_versions_are_refused(
     cluster: Cluster, launch: Launcher, move: Move, tells_version: bool
 ) -> None:
     key = cluster.create_key("wrap")
@@ -157,15 +158,23 @@ def test_overlapping_versions_are_announced(
     # The relay serves only decryptions.
     flags = (f"--old-server={move.bao.url if tells_version else move.relay.url}", f"--old-key={key}")
     gateway = start_gateway(launch, *flags, "--old-token-file", write_secret(launch.path / "old", TOKEN))
+    old, reason = move.old(key), "has version 2, which is not above version 2"
+    assert (reason in gateway.request("GET", f"keys/{key}").text) == tells_version
     line = "versions overlap" if tells_version else "cannot tell whether the key's version"
     eventually(lambda: line in gateway.server.log())
-    old, warning = move.old(key), "has version 2, which is not above version 2"
-    assert (warning in gateway.request("GET", f"keys/{key}").text) == tells_version
-    assert warning in gateway.request("PUT", f"decrypt/{key}", {"ciphertext": old}).text
+    assert gateway.write(f"decrypt/{key}", ciphertext=old) == {"plaintext": "YQ=="}
+    for method, route, body in (
+        ("GET", "keys", None),
+        ("PUT", "encrypt", {"plaintext": ""}),
+        ("PUT", "rewrap", {"ciphertext": old}),
+        ("PUT", "datakey/wrapped", {}),
+    ):
+        refused = gateway.request(method, f"{route}/{key}", body)
+        assert refused.status_code == 503 and reason in refused.text, route
     # A made-up version teaches nothing.
     assert not gateway.request("PUT", f"decrypt/{key}", {"ciphertext": old.replace(":v2:", ":v9:")}).ok
     cluster.rotate(key)
-    eventually(lambda: gateway.request("GET", f"keys/{key}").json()["warnings"] is None)
+    eventually(lambda: gateway.request("GET", f"keys/{key}").json()["data"]["latest_version"] == 3)
 
 
 def test_manual_moves_from_aws(launch: Launcher, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -269,7 +278,7 @@ def test_freezes_limits_and_the_list_hold(cluster: Cluster, launch: Launcher, mo
 
 def test_recreated_key_inherits_no_old_ciphertexts(cluster: Cluster, launch: Launcher, move: Move) -> None:
     prefix, old = cluster.give_mandate(), {"ciphertext": move.old()}
-    flags = (f"--key-prefix={prefix}", f"--old-key={prefix}transit.1/made.1=transit/plain")
+    flags = (f"--key-prefix={prefix}", MANAGER, f"--old-key={prefix}transit.1/made.1=transit/plain")
     token = write_secret(launch.path / "old", TOKEN)
     gateway = start_gateway(launch, *flags, f"--old-server={move.relay.url}", f"--old-token-file={token}")
     gateway.write("keys/made")
@@ -336,6 +345,7 @@ def test_unsafe_settings_stop_the_start(cluster: Cluster, launch: Launcher) -> N
         ((server, key, f"--old-token-file={exposed}"), str(exposed)),
         ((server, "--old-key=team/a", file), "NAME=MOUNT/NAME"),
         ((server, key, key, file), "twice"),
+        ((server, key, file, "--allow-version-overlap=b"), "is no --old-key"),
     ):
         result = run(BIN / "quorate-gateway", *door, *flags, check=False)
         assert result.returncode == 78 and reason in result.stderr.decode()

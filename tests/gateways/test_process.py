@@ -52,7 +52,7 @@ def test_gateway_starts_while_the_cluster_is_away(launch: Launcher, cluster: Clu
 def test_direct_gateway_sees_nodes_and_keys(launch: Launcher, cluster: Cluster) -> None:
     key = cluster.create_key()
     port = free_port()
-    server = launch.gateway("api", "--direct", "--listen", f"127.0.0.1:{port}", endpoint=port)
+    server = launch.gateway("api", "--direct", "--allow-anonymous", "--listen", f"127.0.0.1:{port}", endpoint=port)
     eventually(lambda: "all nodes serve" in server.log())
     assert json.loads(curl("-XPOST", f"127.0.0.1:{port}/v1/list-keys"))["names"].count(key) == 1
 
@@ -67,6 +67,24 @@ def test_exit_codes_say_whether_to_retry(launch: Launcher, cluster: Cluster) -> 
     ]:
         result = run(GATEWAY, "api", "--home", cluster.home, *flags, check=False)
         assert result.returncode == code and text in result.stderr, result
+
+
+def test_unnamed_callers_stop_the_start(launch: Launcher, cluster: Cluster) -> None:
+    tokens, credentials = write_secret(launch.path / "tokens", "token-for-tests-only"), launch.path / "aws"
+    run(GATEWAY, "aws-credentials", "--credentials-file", credentials)
+    key = Authority(launch.path).issue("server")
+    listen, prefix = "--listen=127.0.0.1:0", "--key-prefix=apps/"
+    for flags, reason in [
+        (["api", listen], b"--allow-anonymous"),
+        (["api", listen, "--tls-cert", key, "--tls-key", key], b"--allow-anonymous"),
+        (["api", listen, "--allow-anonymous", "--token-file", tokens], b"either --token-file"),
+        (["api", "--socket", launch.path / "api.sock", "--allow-anonymous"], b"needs --listen"),
+        (["transit", listen, "--token-file", tokens, prefix], b"gateway=transit for all"),
+        (["aws-kms", listen, "--credentials-file", credentials, prefix], b"gateway=aws-kms for all"),
+        (["transit", listen, "--token-file", tokens, "--orders-accepted"], b"needs --orders-dir"),
+    ]:
+        result = run(GATEWAY, *flags, "--home", cluster.home, check=False)
+        assert result.returncode == 78 and reason in result.stderr, result
 
 
 def test_mutual_tls_checks_authority_and_name(launch: Launcher) -> None:
@@ -109,6 +127,22 @@ def test_removed_client_loses_its_open_connection(launch: Launcher) -> None:
     with pytest.raises((ConnectionError, ssl.SSLError)):
         list_keys(connections[removed])
     eventually(lambda: "no longer admitted" in server.log())
+
+
+@pytest.mark.large
+def test_last_client_ends_with_its_file(launch: Launcher) -> None:
+    authority, port = Authority(launch.path), free_port()
+    key, client = map(authority.issue, ("server", "last"))
+    listed = write_secret(launch.path / "listed.pem", client.read_bytes())
+    tls = ("--tls-cert", key, "--tls-key", key, "--tls-client-cert", listed)
+    launch.gateway("api", "--listen", f"127.0.0.1:{port}", *tls, endpoint=port)
+    request = ("--cacert", authority.path, "--cert", client, "-XPOST", f"https://127.0.0.1:{port}/v1/list-keys")
+    assert "names" in curl(*request)
+    write_secret(listed, "")
+    # The last valid file serves for a minute.
+    eventually(lambda: not curl(*request))
+    write_secret(listed, client.read_bytes())
+    eventually(lambda: "names" in curl(*request))
 
 
 def list_keys(connection: HTTPSConnection) -> bytes:

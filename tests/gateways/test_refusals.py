@@ -127,7 +127,7 @@ def test_default_certificates_connect_or_name_the_cure(launch: Launcher) -> None
                 return b"404" in stream.recv(20)
         return False
 
-    for certificate in (own, listed, below, chained, new.version_1("nas", root)):
+    for certificate in (own, listed, below, new.version_1("nas", root)):
         assert connect(certificate, ssl.TLSVersion.TLSv1_2) and connect(certificate, ssl.TLSVersion.TLSv1_3)
         assert lines(server, caller=f"certificate {certificate.stem}")
 
@@ -136,9 +136,11 @@ def test_default_certificates_connect_or_name_the_cure(launch: Launcher) -> None
         (None, "DEFAULT", "sent no certificates"),
         (own, "AES256-SHA256:ECDHE-ECDSA-AES256-SHA384", "no cipher suite in common"),
         (new.make("stranger"), "DEFAULT", "for stranger is from no known authority"),
+        # A client with CA:TRUE could issue any name, and send its own certificate along.
+        (chained, "DEFAULT", "for chained is from no known authority"),
         (new.version_1("vouched", listed), "DEFAULT", "for vouched is from no known authority"),
         (new.version_1("forged", impostor), "DEFAULT", "for forged is not signed by the authority"),
-        (new.version_1("ended", root, "-days", "0"), "DEFAULT", "for ended or its chain expired at"),
+        (new.version_1("ended", root, "-days", "0"), "DEFAULT", "for ended expired at"),
         (new.version_1("weak", root, "-sha1"), "DEFAULT", "for weak is signed with SHA-1"),
         (new.make("web", "-addext", "extendedKeyUsage=serverAuth", issuer=root), "DEFAULT", "=clientAuth"),
         (new.make("nameless", issuer=root, subject="/O=Tests"), "DEFAULT", "has no name"),
@@ -146,3 +148,6 @@ def test_default_certificates_connect_or_name_the_cure(launch: Launcher) -> None
         # The certificate for zero days is valid during its first second.
         eventually(lambda c=certificate, s=ciphers: not connect(c, ssl.TLSVersion.TLSv1_2, s))
         eventually(lambda r=reason: any(r in line["error"] for line in lines(server, operation="handshake")))
+
+    write_secret(roots, below.read_bytes())
+    eventually(lambda: connect(chained, ssl.TLSVersion.TLSv1_3))

@@ -34,12 +34,13 @@ from harness import (
 )
 from test_kmip import Kmip
 from test_kms2 import Plugin, messages
-from transit_client import TOKEN, Transit, b64, start_gateway
+from transit_client import MANAGER, TOKEN, Transit, b64, start_gateway
 from xks_client import XksClient
 
 __all__ = ["messages"]
 
 PLAINTEXT = b64(b"hunter2")
+KMS_MANAGER = "--key-manager=default"
 NEVER = "--refresh-ms=60000"
 
 
@@ -91,7 +92,7 @@ def test_every_door_looks_again_before_refusing(
 ) -> None:
     key = cluster.create_key("wrap")
     transit, kms = start_transit(launch, cluster.home), start_kms(launch, cluster.home)
-    api = f"http://127.0.0.1:{start(launch, 'api', cluster.home).endpoint}/v1/encrypt"
+    api = f"http://127.0.0.1:{start(launch, 'api', cluster.home, '--allow-anonymous').endpoint}/v1/encrypt"
     xks = start_xks(launch)
     plugin, kmip = Plugin(launch, messages, key), Kmip(launch, "--key", key, "--wrap-key", key)
     stop_refreshes(plugin.server)
@@ -124,7 +125,7 @@ def test_every_door_looks_again_before_refusing(
 @pytest.mark.large
 def test_transit_replica_follows_a_recreated_key(launch: Launcher, cluster: Cluster) -> None:
     prefix = f"--key-prefix={cluster.give_mandate()}"
-    first, second = start_gateway(launch, prefix), start_transit(launch, cluster.home, prefix)
+    first, second = start_gateway(launch, prefix, MANAGER), start_transit(launch, cluster.home, prefix, MANAGER)
 
     def recreate() -> None:
         first.write("keys/k/config", deletion_allowed=True)
@@ -146,7 +147,7 @@ def test_transit_replica_follows_a_recreated_key(launch: Launcher, cluster: Clus
 
 def test_aws_replica_follows_a_moved_alias(launch: Launcher, cluster: Cluster) -> None:
     prefix = f"--key-prefix={cluster.give_mandate()}"
-    first, second = (start_kms(launch, cluster.home, prefix) for _ in range(2))
+    first, second = (start_kms(launch, cluster.home, prefix, KMS_MANAGER) for _ in range(2))
     old, new = (first.create_key()["KeyMetadata"]["KeyId"] for _ in range(2))
     first.create_alias(AliasName="alias/app", TargetKeyId=old)
     second.encrypt(KeyId="alias/app", Plaintext=b"hunter2")
@@ -175,7 +176,7 @@ class Holder:
 def test_successor_serves_the_keys_of_its_mandate(launch: Launcher, cluster: Cluster) -> None:
     prefix = cluster.give_mandate()
     flag = f"--key-prefix={prefix}"
-    transit, kms = start_gateway(launch, flag), start_kms(launch, cluster.home, flag)
+    transit, kms = start_gateway(launch, flag, MANAGER), start_kms(launch, cluster.home, flag, KMS_MANAGER)
     plain, rotated, barred = (
         transit.write(f"encrypt/{key}", plaintext=PLAINTEXT)["ciphertext"]
         for key in ("plain", "rotated", "barred")
@@ -185,7 +186,7 @@ def test_successor_serves_the_keys_of_its_mandate(launch: Launcher, cluster: Clu
     cluster.grant(f"{prefix}transit.1/barred.1", "--claim=gateway=api")
 
     home = Holder(launch, prefix).home
-    transit, kms = start_transit(launch, home, flag), start_kms(launch, home, flag)
+    transit, kms = start_transit(launch, home, flag, MANAGER), start_kms(launch, home, flag, KMS_MANAGER)
     with ThreadPoolExecutor(8) as pool:
         calls = [pool.submit(transit.write, "decrypt/plain", ciphertext=plain) for _ in range(8)]
     assert [call.result()["plaintext"] for call in calls] == [PLAINTEXT] * 8
@@ -245,7 +246,7 @@ def test_full_disk_stops_only_a_journal(launch: Launcher, cluster: Cluster, full
     journal = launch.path / "journal"
     flags = (f"--listen=127.0.0.1:{port}", f"--metrics-listen=127.0.0.1:{probes}", "--refresh-ms=250")
     folders = ("--home", cluster.home, "--state", disk, "--journal", journal)
-    server = launch.server(*wrapper, BIN / "quorate-gateway", "api", *flags, *folders, endpoint=probes)
+    server = launch.server(*wrapper, BIN / "quorate-gateway", "api", "--allow-anonymous", *flags, *folders, endpoint=probes)
 
     def call(path: str, **body: str) -> requests.Response:
         return requests.post(f"http://127.0.0.1:{port}/v1/{path}", json=body, timeout=PATIENCE)

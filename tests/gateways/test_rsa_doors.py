@@ -36,7 +36,7 @@ def kms(module_launch: Launcher, cluster: Cluster) -> Any:
     credentials = module_launch.path / "credentials"
     run(BIN / "quorate-gateway", "aws-credentials", "--credentials-file", credentials, "--name", "default")
     flags = (f"--listen=127.0.0.1:{port}", f"--credentials-file={credentials}")
-    module_launch.gateway("aws-kms", *flags, f"--key-prefix={cluster.give_mandate()}", endpoint=port)
+    module_launch.gateway("aws-kms", *flags, f"--key-prefix={cluster.give_mandate()}", "--key-manager=default", endpoint=port)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(credentials))
         patch.setenv("AWS_MAX_ATTEMPTS", "1")
@@ -46,7 +46,7 @@ def kms(module_launch: Launcher, cluster: Cluster) -> Any:
 @pytest.fixture(scope="module")
 def api(module_launch: Launcher) -> Any:
     port = free_port()
-    module_launch.gateway("api", f"--listen=127.0.0.1:{port}", endpoint=port)
+    module_launch.gateway("api", "--allow-anonymous", f"--listen=127.0.0.1:{port}", endpoint=port)
 
     def call(name: str, **fields: object) -> Any:
         return requests.post(f"http://127.0.0.1:{port}/v1/{name}", json=fields, timeout=PATIENCE).json()

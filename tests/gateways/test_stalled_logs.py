@@ -73,7 +73,7 @@ def overflow(ports: list[int], call: Callable[[], object]) -> None:
 
 def test_gateway_serves_counts_and_stops(cluster: Cluster, pipe: Pipe) -> None:
     key, port, metrics = cluster.create_key(), free_port(), free_port()
-    listen = (f"--listen=127.0.0.1:{port}", f"--metrics-listen=127.0.0.1:{metrics}")
+    listen = (f"--listen=127.0.0.1:{port}", "--allow-anonymous", f"--metrics-listen=127.0.0.1:{metrics}")
     command = (BIN / "quorate-gateway", "api", "--home", cluster.home, *listen, "--timeout-ms=30000")
     gateway = Server((*command, "--log-filter=trace", "--log-format=json"), pipe.path, metrics)
 

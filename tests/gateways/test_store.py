@@ -24,7 +24,7 @@ from kmip.pie.objects import SecretData
 from authority import Authority
 from harness import BIN, PATIENCE, Argument, Cluster, Launcher, eventually, free_port, run, write_secret
 from postgres import PASSWORD, Postgres
-from transit_client import ROLE, Transit, start_gateway
+from transit_client import MANAGER, ROLE, Transit, start_gateway
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
@@ -55,7 +55,7 @@ class Replica:
         self.state = Path(tempfile.mkdtemp(dir=launch.path))
         shared = ("--store", store, "--state", self.state, *flags)
         probes = f"--metrics-listen=127.0.0.1:{self.probes}"
-        self.transit: Transit = start_gateway(launch, *shared, "--kv-key", wrap_key, probes)
+        self.transit: Transit = start_gateway(launch, *shared, "--kv-key", wrap_key, MANAGER, probes)
         listen = ("--listen", f"127.0.0.1:{self.port}", *authority.mutual_tls())
         keys = ("--key", DERIVE, "--wrap-key", wrap_key, f"--metrics-listen=127.0.0.1:{self.kmip_probes}")
         self.server = launch.gateway("kmip", *listen, *shared, *keys, endpoint=self.port)
@@ -353,7 +353,7 @@ def test_database_is_followed_through_its_troubles(
         several = url.replace("@", hosts) + "&connect_timeout=2&target_session_attrs=primary"
         assert b"has a store already" in store(cluster, "create", several, "--store-key", WRAP).stdout
     url = url.replace(str(postgres.password), str(password))
-    transit = start_gateway(launch, "--store", url, "--kv-key", WRAP, "--state", launch.path)
+    transit = start_gateway(launch, "--store", f"{url}&target_session_attrs=any", "--kv-key", WRAP, "--state", launch.path)
     assert "password authentication failed" in transit.request("GET", "/kv/a").text
     write_secret(password, PASSWORD)
     transit.write("/kv/a", key="value")

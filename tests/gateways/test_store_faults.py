@@ -42,7 +42,7 @@ def read(transit: Transit) -> str | int:
 def test_gateway_leaves_a_read_only_former_primary(launch: Launcher, key: str) -> None:
     with running_postgres() as old:
         database = old.create_database()
-        strict = start(launch, old.url(database) + "&target_session_attrs=read-write", key)
+        strict = start(launch, old.url(database), key)
         strict.write("/kv/a", value="old")
         with old.clone() as new:
             both = start(launch, new.url(database).replace("@", f"@127.0.0.1:{old.port},"), key)
@@ -50,6 +50,7 @@ def test_gateway_leaves_a_read_only_former_primary(launch: Launcher, key: str) -
             old.configure("default_transaction_read_only", "on")
             start(launch, new.url(database), key).write("/kv/a", value="new")
             assert (read(both), read(strict)) == ("new", 503)
+            eventually(lambda: "target_session_attrs=any" in strict.request("GET", "/kv/a").text)
             both.write("/kv/a", value="newer")
             eventually(lambda: is_ready(both) and not is_ready(strict))
         assert "the server is read-only" in both.request("GET", "/kv/a").text
@@ -135,7 +136,8 @@ def test_replica_with_another_key_splits_nothing(
     cluster: Cluster, launch: Launcher, postgres: Postgres, key: str, is_folder: bool
 ) -> None:
     store = launch.path / "store" if is_folder else postgres.url(postgres.create_database())
-    replicas = [start(launch, store, own, "--store-key", key) for own in (key, cluster.create_key("wrap"))]
+    guard = () if is_folder else ("--store-key", key)
+    replicas = [start(launch, store, own, *guard) for own in (key, cluster.create_key("wrap"))]
     with ThreadPoolExecutor(2) as pool:
         writes = list(pool.map(lambda replica: replica.request("PUT", "/kv/a", {"value": "x"}).ok, replicas))
     assert sorted(writes) == [False, True]

@@ -42,7 +42,7 @@ def test_grpc_example(cluster: Cluster, launch: Launcher) -> None:
     port = free_port()
     key = cluster.create_key("wrap")
     command = (*java(launch.path), f"127.0.0.1:{port}", key, "hello")
-    launch.gateway("api", f"--listen=127.0.0.1:{port}", endpoint=port)
+    launch.gateway("api", "--allow-anonymous", f"--listen=127.0.0.1:{port}", endpoint=port)
     assert run(*command).stdout == b"hello\n"
     with cluster.grant_withdrawn(key), pytest.raises(RuntimeError, match=r"(?i)permission_?denied"):
         run(*command)

@@ -16,7 +16,7 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from harness import Cluster, Launcher, eventually
-from transit_client import ROLE, TOKEN, Transit, b64, payload, start_gateway
+from transit_client import MANAGER, ROLE, TOKEN, Transit, b64, payload, start_gateway
 
 TEXT = {"plaintext": "YQ=="}
 INPUT = {"input": "YQ=="}
@@ -31,14 +31,14 @@ def prefix(cluster: Cluster) -> str:
 
 @pytest.fixture(scope="module")
 def first(module_launch: Launcher, prefix: str) -> Transit:
-    return start_gateway(module_launch, f"--key-prefix={prefix}")
+    return start_gateway(module_launch, f"--key-prefix={prefix}", "--key-manager=gateway=transit")
 
 
 @pytest.fixture(scope="module")
 def second(cluster: Cluster, prefix: str) -> Iterator[Transit]:
     with tempfile.TemporaryDirectory(prefix="quorate-") as folder:
         launch = Launcher(cluster, Path(folder))
-        yield start_gateway(launch, f"--key-prefix={prefix}", "--key-manager=transit.token=crm")
+        yield start_gateway(launch, f"--key-prefix={prefix}", MANAGER)
         launch.close()
 
 
@@ -76,7 +76,7 @@ def test_recreated_key_is_found_after_a_recovery(tmp_path: Path) -> None:
     try:
         cluster.start()
         prefix = cluster.give_mandate("--quick-deletion")
-        transit, deleted = start_gateway(launch, f"--key-prefix={prefix}"), f"{prefix}transit.1/k.1"
+        transit, deleted = start_gateway(launch, f"--key-prefix={prefix}", MANAGER), f"{prefix}transit.1/k.1"
         cluster.operator("key", "create", "gone", "--purpose=decrypt", "--client=client", "--quick-deletion")
         cluster.operator("key", "schedule-deletion", "gone", "--after=1s", "--yes")
         transit.write("encrypt/k", **TEXT)
@@ -197,7 +197,7 @@ def test_disabled_mount_destroys_only_what_allows_it(
 
 
 def test_operators_keys_stay_out_of_reach(cluster: Cluster, launch: Launcher, name: str) -> None:
-    transit = start_gateway(launch, f"--key-prefix={cluster.give_mandate()}")
+    transit = start_gateway(launch, f"--key-prefix={cluster.give_mandate()}", MANAGER)
     key = cluster.create_key("wrap")
     ciphertext = transit.write(f"encrypt/{key}", **TEXT)["ciphertext"]
     assert "only operators" in refusal(transit, f"keys/{key}/config", deletion_allowed=True)

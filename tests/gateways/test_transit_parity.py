@@ -235,7 +235,7 @@ def openbao(module_launch: Launcher) -> Side:
 def gateway(cluster: Cluster, module_launch: Launcher, curve_keys: None) -> Side:
     for name, purpose in {"cipher": "wrap", "other": "wrap", "signer": "sign", "mac": "derive"}.items():
         cluster.create_key(purpose, name)
-    return Side(start_gateway(module_launch, "--strict-tokens"))
+    return Side(start_gateway(module_launch))
 
 
 def shape(value: Any, name: str = "") -> Any:
@@ -275,7 +275,7 @@ def test_managed_keys_follow_openbao(cluster: Cluster, launch: Launcher, openbao
             data |= {field: True for field in ("ciphertext", "hmac", "kdf") if field in data}
             yield f"{method} {path} {body}", response.status_code, data
 
-    managed = start_gateway(launch, f"--key-prefix={cluster.give_mandate()}")
+    managed = start_gateway(launch, f"--key-prefix={cluster.give_mandate()}", "--key-manager=gateway=transit")
     steps = zip(tell(managed), tell(openbao.transit), strict=True)
     differences = [f"{actual}\n{expected}" for actual, expected in steps if actual != expected]
     assert not differences, "\n".join(differences)

@@ -12,7 +12,7 @@ import pytest
 import requests
 
 from harness import PATIENCE, Cluster, Launcher, eventually, free_port, program, run
-from transit_client import ROLE, TOKEN, Transit, enable_versions, start_gateway
+from transit_client import MANAGER, ROLE, TOKEN, Transit, enable_versions, start_gateway
 
 DATA, METADATA = "/team/secret/data/app/config", "/team/secret/metadata/app/config"
 STEPS: list[tuple[str, str, Any]] = [
@@ -62,7 +62,7 @@ def key(cluster: Cluster) -> str:
 @pytest.fixture(scope="module")
 def transit(cluster: Cluster, module_launch: Launcher, key: str) -> Transit:
     store = ("--store", module_launch.path / "store", "--create-store", "--kv-key", key)
-    managed = ("--key-prefix", cluster.give_mandate(), "--key-manager=transit.token=crm")
+    managed = ("--key-prefix", cluster.give_mandate(), MANAGER)
     return start_gateway(module_launch, *store, *managed)
 
 
@@ -164,7 +164,9 @@ def test_paths_stay_apart_and_page(transit: Transit) -> None:
 
 def test_kv_warns_until_it_has_version_2(launch: Launcher, key: str) -> None:
     store = ("--store", launch.path / "store", "--create-store", "--kv-key", key)
-    transit, replica = start_gateway(launch, *store), start_gateway(launch, *store)
+    transit, replica = start_gateway(launch, *store, MANAGER), start_gateway(launch, *store)
+    unnamed = replica.request("PUT", "/sys/mounts/secret", {"type": "kv-v2"})
+    assert unnamed.status_code == 403 and "--key-manager" in unnamed.text
     first = {"data": {"a": "b"}, "options": {"cas": 0}}
     for call in (
         ("PUT", "/kv/data/a", first),

@@ -20,6 +20,8 @@ from harness import BIN, PATIENCE, Cluster, Launcher, eventually, free_port, pro
 from transit_client import ROLE, TOKEN, Transit, login_flags, start_gateway
 
 DAY = 86400
+# The refusal for another store has the word "revoked" too.
+REVOKED = "invalid token: it was revoked: log in again"
 
 
 @pytest.fixture(scope="module")
@@ -128,7 +130,7 @@ def test_accessors_name_tokens_and_admit_nobody(transit: Transit) -> None:
         response = call(transit, action, TOKEN, accessor=accessor)
         assert response.ok and accessor in response.text and auth["client_token"] not in response.text
     assert call(transit, "revoke-accessor", TOKEN, accessor=accessor).status_code == 204
-    assert "revoked" in refusal(transit, auth["client_token"])
+    assert REVOKED in refusal(transit, auth["client_token"])
 
 
 def test_accessors_serve_ancestors_and_no_siblings(transit: Transit) -> None:
@@ -144,36 +146,66 @@ def test_accessors_serve_ancestors_and_no_siblings(transit: Transit) -> None:
         assert call(transit, action, narrowed, accessor=first["accessor"]).status_code == 403
         assert call(transit, action, parent["client_token"], accessor=second["accessor"]).ok
     assert call(transit, "lookup-accessor", first["client_token"], accessor=first["accessor"]).ok
-    assert "revoked" in refusal(transit, second["client_token"])
+    assert REVOKED in refusal(transit, second["client_token"])
 
 
-def test_narrowed_tokens_warn_until_the_setting(transit: Transit, launch: Launcher) -> None:
-    assert call(transit, "create", TOKEN).json()["warnings"] is None
-    created = call(transit, "create", login(transit)["client_token"], policies="default").json()
-    assert "--strict-tokens" in created["warnings"][0] and "--strict-tokens" in transit.server.log()
-    narrowed = created["auth"]["client_token"]
-    strict = start_gateway(launch, "--strict-tokens")
-    for token in (
-        narrowed,
-        child(transit, narrowed),
-        child(transit, child(transit, TOKEN, policies="default")),
-    ):
+def test_narrowed_tokens_use_no_key(transit: Transit) -> None:
+    for parent in (TOKEN, login(transit)["client_token"]):
+        narrowed = child(transit, parent, policies="default")
+        assert refusal(transit, narrowed).startswith("permission denied: a token with the policy default")
+        assert call(transit, "create", narrowed).status_code == 403
+        assert call(transit, "renew-self", narrowed).ok and not refusal(transit, child(transit, parent))
+
+
+def use_new_home(launch: Launcher, name: str) -> None:
+    """Gives the next gateways the identity of the earlier ones, and none of their records."""
+    others = shutil.ignore_patterns("transit-tokens", "stores")
+    launch.home = shutil.copytree(launch.home, launch.path / name, ignore=others)
+
+
+def first_format(age: int) -> str:
+    head = f"qrt1:web:{int((time.time() - age) * 1000)}:"
+    return head + hmac.new(ROLE["secret_id"].encode(), (head + ROLE["role_id"]).encode(), "sha256").hexdigest()
+
+
+def without_store(number: int) -> str:
+    """Returns a periodic token as 0.1.4 has issued it."""
+    origin = {"method": "approle", "name": "web", "path": "approle"}
+    terms = {"ttl": DAY, "max_ttl": 0, "is_periodic": True, "is_renewable": True}
+    head = "qrt2." + encode({"origin": origin, "id": number, "issued_at": int(time.time() * 1000), "terms": terms})
+    secret = f"{ROLE['secret_id']} {ROLE['role_id']}"
+    return f"{head}.{hmac.new(secret.encode(), head.encode(), 'sha256').hexdigest()}"
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+def test_released_tokens_work_and_can_be_revoked(launch: Launcher, is_moved: bool) -> None:
+    use_new_home(launch, "home")
+    folder = launch.home / "transit-tokens"
+    folder.mkdir()
+    (folder / "quorate-store").write_text(json.dumps({"format": 1, "id": "0" * 32}))
+    (folder / f"approle-web.{2:016x}.revoked").write_text(f"{int((time.time() + DAY) * 1000)} 0\n")
+    transit = start_gateway(launch, *(("--state", launch.path / "state") if is_moved else ()))
+    assert REVOKED in refusal(transit, without_store(2))
+    assert "expired" in refusal(transit, first_format(DAY))
+    periodic = without_store(1)
+    assert call(transit, "renew-self", periodic).ok
+    for token in (first_format(3600), child(transit, periodic), periodic):
         assert not refusal(transit, token)
-        assert refusal(strict, token).startswith("permission denied: a token with the policy default")
-    assert not refusal(strict, child(strict, login(strict)["client_token"]))
+        assert call(transit, "revoke-self", token).ok and refusal(transit, token).endswith(REVOKED)
 
 
-def test_released_tokens_work_and_can_be_revoked(transit: Transit) -> None:
-    def issue(age: int) -> str:
-        head = f"qrt1:web:{int((time.time() - age) * 1000)}:"
-        return (
-            head
-            + hmac.new(ROLE["secret_id"].encode(), (head + ROLE["role_id"]).encode(), "sha256").hexdigest()
-        )
-
-    token = issue(3600)
-    assert not refusal(transit, token) and "expired" in refusal(transit, issue(DAY))
-    assert call(transit, "revoke-self", token).ok and "revoked" in refusal(transit, token)
+def test_new_store_refuses_the_tokens_of_others(launch: Launcher) -> None:
+    use_new_home(launch, "first")
+    first = start_gateway(launch)
+    revoked, kept = login(first)["client_token"], child(first, TOKEN)
+    assert call(first, "revoke-self", revoked).ok
+    use_new_home(launch, "second")
+    second = start_gateway(launch)
+    for token in (revoked, kept, without_store(1), first_format(0)):
+        assert "issued with another store" in refusal(second, token)
+    # The first gateway would never learn of this revocation.
+    assert call(second, "revoke", TOKEN, token=kept).status_code == 403
+    assert not refusal(first, kept) and not refusal(second, login(second)["client_token"])
 
 
 def test_revocations_hold_wherever_the_folder_is(launch: Launcher) -> None:
@@ -185,11 +217,11 @@ def test_revocations_hold_wherever_the_folder_is(launch: Launcher) -> None:
     assert call(first, "renew-self", kept, increment="10d").ok and call(first, "revoke-self", revoked).ok
     first.server.kill()
     first.server.start()
-    for gateway in (first, second):
-        assert "revoked" in refusal(gateway, revoked)
+    # The last one has another folder, and knows this one by its marker in the home.
+    for gateway in (first, second, apart):
+        assert REVOKED in refusal(gateway, revoked)
         assert call(gateway, "lookup-self", kept).json()["data"]["ttl"] > 9 * DAY
-    # A gateway with another folder knows only the first lease.
-    assert not refusal(apart, revoked) and call(apart, "lookup-self", kept).json()["data"]["ttl"] <= DAY
+    assert call(apart, "revoke-self", kept).ok and refusal(first, kept).endswith(REVOKED)
     shutil.rmtree(folder)
     assert call(first, "lookup-self", revoked).status_code == 503 and not refusal(first, TOKEN)
 
@@ -205,7 +237,7 @@ def test_revocations_follow_from_the_home(launch: Launcher) -> None:
     store = ("--state", launch.path / "other", "--store", launch.path / "store", "--create-store")
     for options in [("--state", state), ("--token-dir", folder), ("--state", closed), store]:
         moved = start_gateway(launch, *options)
-        assert "revoked" in refusal(moved, revoked) and not refusal(moved, kept), options
+        assert REVOKED in refusal(moved, revoked) and not refusal(moved, kept), options
 
 
 def test_revocations_follow_from_a_former_folder(launch: Launcher) -> None:
@@ -217,19 +249,18 @@ def test_revocations_follow_from_a_former_folder(launch: Launcher) -> None:
     assert call(first, "renew-self", kept, increment="1h").ok and call(first, "revoke-self", revoked).ok
     for options in [("--token-dir", new), ()]:
         moved = start_gateway(launch, "--state", state, *options)
-        assert "revoked" in refusal(moved, revoked), options
+        assert REVOKED in refusal(moved, revoked), options
         assert call(moved, "lookup-self", kept).json()["data"]["ttl"] <= 3600
         assert str(old) not in moved.server.log()
     shutil.rmtree(old)
     shutil.copytree(new, old)
     moved = start_gateway(launch, "--state", state, "--token-dir", last)
-    assert "revoked" in refusal(moved, revoked) and str(old) in moved.server.log()
+    assert "another store" in refusal(moved, revoked) and str(old) in moved.server.log()
 
 
 @pytest.mark.parametrize("is_default", [False, True])
 def test_new_state_knows_of_a_lost_folder(launch: Launcher, is_default: bool) -> None:
-    others = shutil.ignore_patterns("transit-tokens", "stores")
-    launch.home = shutil.copytree(launch.home, launch.path / "home", ignore=others)
+    use_new_home(launch, "home")
     folder = launch.home / "transit-tokens" if is_default else launch.path / "volume"
     folder.mkdir()
     options = () if is_default else ("--token-dir", folder)
@@ -244,7 +275,7 @@ def test_new_state_knows_of_a_lost_folder(launch: Launcher, is_default: bool) ->
     assert call(moved, "lookup-self", revoked).status_code == 503
     assert f"remove {launch.home}/stores/" in moved.server.log()
     unmounted.replace(folder)
-    assert "revoked" in refusal(moved, revoked) and not refusal(moved, kept)
+    assert REVOKED in refusal(moved, revoked) and not refusal(moved, kept)
 
 
 def test_unrecorded_revocations_are_not_acknowledged(launch: Launcher) -> None:

@@ -122,7 +122,7 @@ class Site:
     def gateway(self, launch: Launcher, home: Path) -> str:
         port = free_port()
         options = ("--home", home, f"--listen=127.0.0.1:{port}", "--timeout-ms=30000")
-        launch.server(BIN / "quorate-gateway", "api", *options, endpoint=port)
+        launch.server(BIN / "quorate-gateway", "api", "--allow-anonymous", *options, endpoint=port)
         return f"http://127.0.0.1:{port}/v1/decrypt"
 
     def decrypt_at(self, url: str) -> requests.Response:

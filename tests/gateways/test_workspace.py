@@ -31,6 +31,7 @@ from workspace_client import (
 ORIGIN = "https://client-side-encryption.google.com"
 PARTNER = IdentityProvider("https://sso.partner.test", "workspace")
 PERIMETERS = f"[perimeters.eu]\ngroups = 'eu'\niss = '{COMPANY.issuer}'\n"
+OPEN_EU = "[perimeters.eu]\n"
 IN_EU = {"groups": ["staff", "eu"]}
 HOSTILE = "<b>\"'\n\x00\x1b[2J\u202e\\ forged=line"
 
@@ -313,10 +314,10 @@ def test_documents_move_between_two_services(cluster: Cluster, launch: Launcher,
     third = IdentityProvider("", "kacls-migration")
     with third.serving() as third.issuer:
         new_urls = (f"http://127.0.0.1:{port}/v1", third.issuer)
-        old = KeyService(launch, door.key, extra="".join(f"[[migrate_to]]\nurl = '{u}'\n" for u in new_urls))
+        old = KeyService(launch, door.key, extra=OPEN_EU + "".join(f"[[migrate_to]]\nurl = '{u}'\n" for u in new_urls))
         # The door answers 401 to a service that it does not list, and nothing listens at the last URL.
         old_urls = (old.url, door.url, f"http://127.0.0.1:{free_port()}")
-        listed = "".join(f"[[migrate_from]]\nurl = '{url}'\n" for url in old_urls)
+        listed = OPEN_EU + "".join(f"[[migrate_from]]\nurl = '{url}'\n" for url in old_urls)
         new = KeyService(launch, cluster.create_key("wrap"), "--migration-key", RSA, extra=listed, port=port)
         # The old service has not found the new one's keys at its start, and would pause before a retry.
         old.server.restart()
@@ -359,7 +360,7 @@ def test_privileged_calls_need_approval(cluster: Cluster, launch: Launcher) -> N
     wrapped = first.wrap()
     assert_refused(first, first.attempt("privilegedunwrap", wrapped_key=wrapped), 500, "has no approvers")
     cluster.operator("key", "require-approval", gate, "--approver=operator-1")
-    second = KeyService(launch, key, "--approval-key", gate, url=first.url)
+    second = KeyService(launch, key, "--approval-key", gate, extra=OPEN_EU, url=first.url)
 
     def ask(door: KeyService, **changes: Any) -> str:
         refused = door.attempt("privilegedunwrap", wrapped_key=wrapped, **changes)
@@ -403,6 +404,14 @@ def test_privileged_calls_need_approval(cluster: Cluster, launch: Launcher) -> N
     careless = KeyService(launch, key, url=first.url)
     assert careless.attempt("privilegedunwrap", wrapped_key=wrapped).status_code == 403
     assert careless.unwrap(wrapped) == KEY
+
+
+def test_removed_perimeter_admits_nobody(launch: Launcher, door: KeyService) -> None:
+    in_eu = door.wrap(user=IN_EU, google={"perimeter_id": "eu"})
+    bare = KeyService(launch, door.key)
+    for wrapped, google in ((in_eu, {}), (bare.wrap(), {"perimeter_id": "eu"})):
+        refused = bare.attempt("unwrap", wrapped_key=wrapped, google=google)
+        assert_refused(bare, refused, 403, "not in the access file")
 
 
 def test_empty_perimeter_covers_documents_without_one(launch: Launcher, door: KeyService) -> None:

@@ -12,6 +12,8 @@ import requests
 from harness import PATIENCE, Argument, Launcher, Server, eventually, free_port, program, write_secret
 
 TOKEN = "token-for-tests-only"
+# The flag with which `TOKEN` changes keys and mounts.
+MANAGER = "--key-manager=transit.token=crm"
 ROLE = {"role_id": "role-for-tests", "secret_id": "secret-for-tests-only"}
 
 

@@ -68,7 +68,7 @@ fn commands(dir: &str) -> String {
   # gRPC and HTTP/JSON, for any language
   quorate-gateway api {home} --socket {dir}/api.sock
   # Vault and OpenBao Transit
-  quorate-gateway transit {home} --listen 127.0.0.1:8200 --token-file {dir}/token --strict-tokens
+  quorate-gateway transit {home} --listen 127.0.0.1:8200 --token-file {dir}/token
   # Kubernetes KMS v2
   quorate-gateway kms2 {home} --socket {dir}/kms2.sock --key {KEY}
   # AWS External Key Store, with the key {KEY}-wrap
