@@ -20,6 +20,9 @@ type caller struct {
 
 // Invoke makes a call that has one request and one response, with its deadline and its retries.
 func (c *caller) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	if lacksPayload(request) {
+		return newError(CodeInvalidInput, "a plaintext, message or input is nil: pass []byte{} if you mean no bytes")
+	}
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		wait := time.Duration(approvalOf(request).GetWaitSeconds()) * time.Second
 		limited, cancel := context.WithDeadline(ctx, time.Now().Add(c.timeout).Add(wait))
@@ -51,6 +54,7 @@ func (c *caller) attempt(ctx context.Context, method string, request, response a
 	var trailer metadata.MD
 	err = c.conn.Invoke(ctx, method, request, response, append([]grpc.CallOption{grpc.Trailer(&trailer)}, options...)...)
 	if err == nil {
+		markEmptyPlaintexts(response)
 		return nil
 	}
 	return sendFailure(ctx, err, trailer, request)

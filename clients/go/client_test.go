@@ -115,7 +115,7 @@ func TestUnclearAddressesAreRefused(t *testing.T) {
 func TestOnlyRepeatableCallsAreRetried(t *testing.T) {
 	client, attempts := scripted(t, refuse(CodeNoQuorum, true), WithRetries(1))
 	sign := func(approval *gatewayv1.ApprovalOptions) error {
-		return second(client.Sign(background, &gatewayv1.SignRequest{Approval: approval}))
+		return second(client.Sign(background, &gatewayv1.SignRequest{Message: []byte{}, Approval: approval}))
 	}
 	expect(t, sign(nil), CodeNoQuorum, attempts, 2)
 	expect(t, sign(&gatewayv1.ApprovalOptions{}), CodeNoQuorum, attempts, 2)
@@ -178,7 +178,7 @@ func TestDeadlineCoversTheWaitForApprovers(t *testing.T) {
 		left <- time.Until(deadline)
 		return nil
 	})
-	_, err := client.Sign(background, &gatewayv1.SignRequest{Approval: &gatewayv1.ApprovalOptions{WaitSeconds: 3600}})
+	_, err := client.Sign(background, &gatewayv1.SignRequest{Message: []byte{}, Approval: &gatewayv1.ApprovalOptions{WaitSeconds: 3600}})
 	if err != nil || <-left < 30*time.Minute {
 		t.Error(err)
 	}
@@ -223,7 +223,7 @@ func TestBadTokenIsNeitherSentNorShown(t *testing.T) {
 func TestTextThatIsNoUnicodeIsInvalid(t *testing.T) {
 	client, _ := scripted(t, hang)
 	context := map[string]string{"row": "\xff"}
-	_, unary := client.Encrypt(background, &gatewayv1.EncryptRequest{Context: context})
+	_, unary := client.Encrypt(background, &gatewayv1.EncryptRequest{Plaintext: []byte{}, Context: context})
 	stream := client.EncryptTo(background, io.Discard, strings.NewReader("a"), &gatewayv1.StreamRequest{Context: context})
 	if !errors.Is(unary, CodeInvalidInput) || !errors.Is(stream, CodeInvalidInput) {
 		t.Error(unary, stream)
@@ -233,4 +233,20 @@ func TestTextThatIsNoUnicodeIsInvalid(t *testing.T) {
 func TestPageWithoutItsResultsFails(t *testing.T) {
 	client, attempts := scripted(t, succeed)
 	expect(t, second(client.DecryptEach(background, []*gatewayv1.DecryptRequest{{}})), CodeIncompatible, attempts, 1)
+}
+
+func TestNilIsNotTakenForEmpty(t *testing.T) {
+	client, attempts := scripted(t, succeed)
+	for _, err := range []error{
+		second(client.Encrypt(background, &gatewayv1.EncryptRequest{})),
+		second(client.Wrap(background, &gatewayv1.WrapRequest{})),
+		second(client.Sign(background, &gatewayv1.SignRequest{})),
+		second(client.EncryptBatch(background, &gatewayv1.EncryptBatchRequest{Plaintexts: [][]byte{{}, nil}})),
+		second(client.SignBatch(background, &gatewayv1.SignBatchRequest{Messages: [][]byte{nil}})),
+		second(client.DeriveBatch(background, &gatewayv1.DeriveBatchRequest{Inputs: [][]byte{nil}})),
+		second(client.EncryptEach(background, []*gatewayv1.EncryptRequest{{}})),
+	} {
+		expect(t, err, CodeInvalidInput, attempts, 0)
+	}
+	expect(t, second(client.Encrypt(background, &gatewayv1.EncryptRequest{Plaintext: []byte{}})), nil, attempts, 1)
 }

@@ -99,7 +99,7 @@ func (s *Signer) signMessage(ctx context.Context, message []byte, opts crypto.Si
 	signed, err := s.client.SignMessage(ctx, &gatewayv1.SignMessageRequest{
 		Key:      s.key.Name,
 		Version:  s.key.Version,
-		Message:  message,
+		Message:  orEmpty(message), // as for the standard library's keys
 		Context:  s.options.Context,
 		Claims:   s.options.Claims,
 		Approval: s.options.Approval,

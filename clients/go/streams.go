@@ -85,8 +85,12 @@ func download(stream pieces, dst io.Writer) error {
 		if err != nil {
 			return err
 		}
-		if _, err := dst.Write(piece.Data); err != nil {
+		count, err := dst.Write(piece.Data)
+		if err != nil {
 			return err
+		}
+		if count < len(piece.Data) {
+			return io.ErrShortWrite
 		}
 	}
 }

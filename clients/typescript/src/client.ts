@@ -1,9 +1,9 @@
-import { decode, encode, malformed } from "./codec.js";
+import { decode, encode, expectFields, malformed } from "./codec.js";
 import { Deadline } from "./deadline.js";
 import { QuorateError } from "./error.js";
 import { Calls, type Method } from "./gateway.js";
 import type { ApprovalOptions, ItemError, StreamRequest } from "./messages.js";
-import type { CallOptions, ClientOptions, Result, Source } from "./options.js";
+import { CALL_OPTIONS, type CallOptions, CLIENT_OPTIONS, type ClientOptions, type Result, type Source } from "./options.js";
 import { isRepeatable, retrying } from "./retry.js";
 import { stream } from "./streams.js";
 import { readObject, Transport } from "./transport.js";
@@ -25,6 +25,8 @@ export class Client extends Calls {
    */
   constructor(address: string, options: ClientOptions = {}) {
     super();
+    const unknown = Object.keys(options).find((name) => !CLIENT_OPTIONS.some((known) => known === name));
+    if (unknown !== undefined) throw new QuorateError("setup", `a client has no option ${JSON.stringify(unknown)}`);
     this.#transport = new Transport(address, options);
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     this.#retries = options.retries ?? DEFAULT_RETRIES;
@@ -50,6 +52,7 @@ export class Client extends Calls {
   }
 
   protected override async call<T>(method: Method, request: object, options: CallOptions = {}): Promise<T> {
+    expectFields(options, CALL_OPTIONS, "options");
     const fields = encode(method.request, request);
     const post = { headers: { "content-type": "application/json" }, body: JSON.stringify(fields) };
     const waitMs = ((fields.approval as ApprovalOptions | undefined)?.waitSeconds ?? 0) * 1000;

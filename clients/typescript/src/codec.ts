@@ -1,6 +1,5 @@
-// The JSON form of messages. JSON.stringify drops or changes values of a wrong type without a word, and the gateway
-// reads a missing field as an empty one. So a request is checked here, or a slip would encrypt the wrong data, or
-// bind it to the wrong context.
+// The JSON form of messages. JSON.stringify drops or changes values of a wrong type without a word. So a request is
+// checked here, or a slip would encrypt the wrong data, or bind it to the wrong context.
 
 import { QuorateError } from "./error.js";
 import { type Field, MESSAGES } from "./gateway.js";
@@ -10,16 +9,21 @@ export type Fields = Record<string, unknown>;
 /** Checks a message, and returns a copy for JSON.stringify. Errors name the field, and never its value. */
 export function encode(type: string, message: unknown, path = "request"): Fields {
   const fields = MESSAGES[type] ?? {};
-  expect(isRecord(message), path, "a plain object");
-  for (const name of Object.keys(message)) {
-    expect(Object.hasOwn(fields, name), path, `free of unknown fields, but has ${JSON.stringify(name)}`);
-  }
+  expectFields(message, Object.keys(fields), path);
   const encoded: Fields = {};
   for (const [name, field] of Object.entries(fields)) {
     const value = message[name];
     if (value !== undefined || field.isRequired) encoded[name] = encodeField(field, value, `${path}.${name}`);
   }
   return encoded;
+}
+
+/** Refuses other fields than the known ones. A context under a wrong name, or among options, would bind nothing. */
+export function expectFields(value: unknown, known: readonly string[], path: string): asserts value is Fields {
+  expect(isRecord(value), path, "a plain object");
+  for (const name in value) {
+    expect(known.includes(name), path, `free of unknown fields, but has ${JSON.stringify(name)}`);
+  }
 }
 
 function encodeField(field: Field, value: unknown, path: string): unknown {
@@ -38,9 +42,7 @@ function encodeValue(type: string, value: unknown, path: string): unknown {
       expect(typeof value === "number" && value === value >>> 0, path, "an integer from 0 to 4294967295");
       return value;
     case "map":
-      expect(isRecord(value), path, "a plain object");
-      expect(Object.values(value).every(isString), path, "an object whose values are strings");
-      return { ...value };
+      return encodeMap(value, path);
     case "string":
     case "boolean":
       expect(typeof value === type, path, `a ${type}`);
@@ -48,6 +50,24 @@ function encodeValue(type: string, value: unknown, path: string): unknown {
     default:
       return encode(type, value, path);
   }
+}
+
+function encodeMap(map: unknown, path: string): Fields {
+  expect(isRecord(map), path, "a plain object");
+  const copy = { ...map };
+  const isWhole = Object.keys(copy).length === Reflect.ownKeys(map).length && inheritsNothing(map);
+  expect(isWhole, path, "a plain object, without inherited, symbolic or non-enumerable properties");
+  expect(Object.values(copy).every(isString), path, "an object whose values are strings");
+  return copy;
+}
+
+/** Returns whether an object's prototypes add nothing that could be meant as a pair, such as a class's getter. */
+function inheritsNothing(value: object): boolean {
+  const parent: object | null = Object.getPrototypeOf(value);
+  if (parent === null) return true;
+  const isBuiltIn = (name: string | symbol) =>
+    Object.hasOwn(Object.prototype, name) && !Object.prototype.propertyIsEnumerable.call(parent, name);
+  return Reflect.ownKeys(parent).every(isBuiltIn) && inheritsNothing(parent);
 }
 
 /** Returns a response with its bytes decoded. Fields of a later gateway are left out. */

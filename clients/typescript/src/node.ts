@@ -25,6 +25,7 @@ export interface Reply {
 
 export function nodeSender({ origin, socketPath }: Address, tls: TlsOptions = {}): Send {
   const isSecure = origin.startsWith("https:");
+  // Unlike the global agents, these use no proxy.
   const pool = { keepAlive: true, timeout: IDLE_MS };
   const agent = isSecure
     ? new https.Agent({ ...pool, secureContext: secureContext(tls), rejectUnauthorized: true })

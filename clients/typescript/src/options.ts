@@ -26,6 +26,14 @@ export interface ClientOptions {
   retries?: number | undefined;
 }
 
+export const CLIENT_OPTIONS: readonly (keyof ClientOptions)[] = [
+  "token",
+  "tls",
+  "insecureCleartext",
+  "timeoutMs",
+  "retries",
+];
+
 /** Certificates and a key, each as the content of a PEM file. */
 export interface TlsOptions {
   /** The authorities that may certify the gateway, in place of the runtime's. */
@@ -44,8 +52,10 @@ export interface CallOptions {
   signal?: AbortSignal | undefined;
 }
 
+export const CALL_OPTIONS: readonly (keyof CallOptions)[] = ["timeoutMs", "signal"];
+
 /** The outcome of one item of a page. A page succeeds even if every item fails, and the client does not retry items. */
 export type Result<T> = { ok: true; response: T } | { ok: false; error: QuorateError };
 
-/** The input of a stream, such as a file's read stream or an array of pieces. */
+/** The input of a stream, such as a file's read stream or an array of pieces. It may reuse one buffer. */
 export type Source = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;

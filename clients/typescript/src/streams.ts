@@ -1,23 +1,36 @@
-import { encode, expect, isBytes } from "./codec.js";
+import { encode, expect, expectFields, isBytes } from "./codec.js";
 import { Deadline } from "./deadline.js";
 import { QuorateError } from "./error.js";
 import type { StreamRequest } from "./messages.js";
-import type { CallOptions, Source } from "./options.js";
+import { CALL_OPTIONS, type CallOptions, type Source } from "./options.js";
 import type { Transport } from "./transport.js";
 
 /** Sends a source to one of the gateway's streams, and yields the output. */
-export async function* stream(
+export function stream(
   transport: Transport,
   path: string,
   request: StreamRequest,
   source: Source,
   options: CallOptions,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const headers = toHeaders(request);
+  // The request is read now, because the caller may change it before the first piece is asked for.
+  const head = toHeaders(request, options);
+  head.catch(() => {});
+  return exchange(transport, path, head, source, options);
+}
+
+async function* exchange(
+  transport: Transport,
+  path: string,
+  head: Promise<Record<string, string>>,
+  source: Source,
+  options: CallOptions,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const headers = await head;
   const deadline = new Deadline(options.timeoutMs ?? Infinity, options.signal);
   const pieces = upload(source, deadline);
   try {
-    // Reading begins before any wait. A file stream that fails to open while nobody reads it would end the process.
+    // Reading begins before any I/O. A file stream that fails to open while nobody reads it would end the process.
     const first = await deadline.race(pieces.next());
     yield* download(await transport.post(path, { headers, body: resume(first, pieces) }, deadline, true));
   } catch (error) {
@@ -32,7 +45,8 @@ export async function* stream(
   }
 }
 
-function toHeaders(request: StreamRequest): Record<string, string> {
+async function toHeaders(request: StreamRequest, options: CallOptions): Promise<Record<string, string>> {
+  expectFields(options, CALL_OPTIONS, "options");
   const { key = "", ...others } = encode("StreamRequest", request);
   // HTTP trims a header, and an empty key would let a ciphertext of any key pass.
   expect(typeof key === "string" && /^[!-~]*$/.test(key), "request.key", "the name of a key");
@@ -49,7 +63,8 @@ async function* upload(source: Source, deadline: Deadline): AsyncGenerator<Uint8
   try {
     for await (const piece of source) {
       expect(isBytes(piece), "each piece of the source", "a Uint8Array");
-      yield piece;
+      // The source may fill its buffer again while this piece still waits in the socket's queue.
+      if (piece.length > 0) yield new Uint8Array(piece);
     }
   } catch (error) {
     // The caller gets the source's own error, and the gateway never sees a clean end of the partial data.

@@ -28,10 +28,14 @@ export class Transport {
     return reply.body;
   }
 
-  // `fetch` has no standard way to set certificates or a socket. It also gives up after five minutes, and need not
-  // deliver a response while it is still sending. Node's own module is loaded only for these cases.
+  // `fetch` may send cleartext to a proxy that the environment names, and has no standard way to set certificates or a
+  // socket. It also gives up after five minutes, and need not deliver a response while it is still sending. Node's own
+  // module is loaded only for these cases.
   async #sender(isLong: boolean): Promise<Send> {
-    if (!isLong && !this.#tls && !this.#address.socketPath) return sendWithFetch;
+    const { origin, socketPath } = this.#address;
+    const isCleartext = origin.startsWith("http:");
+    if (!isCleartext && !isLong && !this.#tls) return sendWithFetch;
+    if (isCleartext && !socketPath && "Bun" in globalThis) return sendDirectlyInBun;
     this.#node ??= import("./node.js").then(({ nodeSender }) => nodeSender(this.#address, this.#tls));
     return this.#node;
   }
@@ -68,9 +72,18 @@ export async function readObject(body: Reply["body"]): Promise<Fields | undefine
   return parseObject(text);
 }
 
-async function sendWithFetch(url: string, { headers, body }: Post, signal: AbortSignal): Promise<Reply> {
+/**
+ * Bun's `node:http` obeys `HTTP_PROXY` too, and no option turns that off. With the gateway as its own proxy, Bun
+ * connects to the gateway, which accepts the whole URL as a request's target (RFC 9112, 3.2.2).
+ */
+function sendDirectlyInBun(url: string, post: Post, signal: AbortSignal): Promise<Reply> {
+  return sendWithFetch(url, post, signal, { proxy: new URL(url).origin, timeout: false });
+}
+
+async function sendWithFetch(url: string, { headers, body }: Post, signal: AbortSignal, more = {}): Promise<Reply> {
   // A redirect would send the plaintext wherever it points.
-  const response = await fetch(url, { method: "POST", headers, body: body as string, redirect: "manual", signal });
+  const request: RequestInit = { method: "POST", headers, body: body as BodyInit, redirect: "manual", signal };
+  const response = await fetch(url, { ...request, ...more });
   const retryAfter = response.headers.get("retry-after") ?? undefined;
   return { status: response.status, retryAfter, body: response.body ?? [] };
 }

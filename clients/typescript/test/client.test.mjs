@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
-import { createServer } from "node:http";
+import http, { createServer } from "node:http";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import { Client } from "@quorate/client";
 
 const bytes = Uint8Array.of(1);
@@ -47,12 +48,21 @@ test("cleartext stays on this machine", () => {
   }
 });
 
+test("cleartext avoids the runtime's proxy", async (t) => {
+  // Runtimes apply HTTP_PROXY in `fetch` and in the global agent.
+  const proxied = [t.mock.method(globalThis, "fetch"), t.mock.method(http.globalAgent, "addRequest")];
+  const { client } = await scripted(t, succeed);
+  await client.listKeys();
+  await client.encryptStream({ key: "a" }, [bytes]).next();
+  assert(proxied.every(({ mock }) => mock.callCount() === 0));
+});
+
 test("unclear settings are refused", () => {
   const withSecrets = ["https://a:s3cret@localhost", "https://localhost/s3cret", "https://localhost?s3cret"];
   for (const address of [undefined, "localhost:1", "unix:", "ftp://localhost", "https://", ...withSecrets]) {
     assert.throws(() => new Client(address), failsQuietly("setup"));
   }
-  for (const options of [{ tls: {} }, { timeoutMs: 0 }, { timeoutMs: "5" }, { retries: NaN }]) {
+  for (const options of [{ tls: {} }, { timeoutMs: 0 }, { timeoutMs: "5" }, { retries: NaN }, { context: {} }]) {
     assert.throws(() => new Client("http://localhost:1", options), { code: "setup" });
   }
 });
@@ -71,6 +81,35 @@ test("values that JSON would change are refused", async (t) => {
   await assert.rejects(client.decryptEach([{ ciphertext: bytes }, {}]), /items\[1\]\.ciphertext/);
   await assert.rejects(client.decryptStream({ key: " " }, [bytes]).next(), { code: "invalid_input" });
   assert.equal(attempts(), 0);
+});
+
+test("no pair of a context is dropped", async (t) => {
+  const { client, attempts } = await scripted(t, reply({ ciphertext: "", version: 1 }));
+  const [request, pair] = [{ key: "a", plaintext: bytes }, { row: "7" }];
+  class Row {
+    get row() {
+      return "7";
+    }
+  }
+  for (const context of [
+    Object.create(pair),
+    Object.create(Object.assign(Object.create(null), pair)),
+    Object.defineProperty({}, "row", { value: "7" }),
+    { [Symbol("row")]: "7" },
+    new Row(),
+  ]) {
+    await assert.rejects(client.encrypt({ ...request, context }), { code: "invalid_input" });
+    await assert.rejects(client.encryptStream({ key: "a", context }, [bytes]).next(), { code: "invalid_input" });
+  }
+  for (const options of [{ context: pair }, pair, new Map([["row", "7"]])]) {
+    await assert.rejects(client.encrypt(request, options), { code: "invalid_input" });
+    await assert.rejects(client.encryptEach([request], options), { code: "invalid_input" });
+    await assert.rejects(client.encryptStream({ key: "a" }, [bytes], options).next(), { code: "invalid_input" });
+  }
+  assert.equal(attempts(), 0);
+  for (const context of [Object.assign(Object.create(null), pair), runInNewContext("({ row: '7' })")]) {
+    await client.encrypt({ ...request, context });
+  }
 });
 
 test("only repeatable calls are retried", async (t) => {

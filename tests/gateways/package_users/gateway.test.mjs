@@ -32,7 +32,6 @@ test("TLS and token are both required", async () => {
 test("calls outlast their connections", async () => {
   const end = Date.now() + 3500;
   const aging = connect(env.AGING, { retries: 0 });
-  // Streams use Node's own module in place of `fetch`.
   const calls = [
     () => aging.encrypt({ key: env.DECRYPT, plaintext: hello }),
     () => buffer(aging.encryptStream({ key: env.DECRYPT }, [hello])),
@@ -96,6 +95,26 @@ test("a stream is complete or fails", async () => {
     throw new RangeError();
   }
   await assert.rejects(buffer(client.encryptStream(request, failing())), RangeError);
+});
+
+test("a stream's source may reuse its buffer", async () => {
+  const data = randomBytes(2 ** 20);
+  function* reusing() {
+    const piece = Buffer.alloc(4096);
+    for (let at = 0; at < data.length; at += piece.length) yield piece.subarray(0, data.copy(piece, 0, at));
+  }
+  const changing = { ...context };
+  const pieces = client.encryptStream({ key: env.WRAP, context: changing }, reusing());
+  changing.row = "the next";
+  const { plaintext } = await client.decrypt({ ciphertext: await buffer(pieces), context });
+  assert(data.equals(plaintext));
+});
+
+test("a failed item of a batch has no plaintext", async () => {
+  const { ciphertext } = await client.encrypt({ key: env.WRAP, plaintext: new Uint8Array() });
+  const [empty, failed] = (await client.decryptBatch({ ciphertexts: [ciphertext, hello] })).results;
+  assert.deepEqual([empty.plaintext, failed.plaintext], [new Uint8Array(), undefined]);
+  assert.equal(failed.code, "invalid_ciphertext");
 });
 
 test("a failed stream closes its source", async () => {

@@ -92,7 +92,7 @@ func TestItemsOfAPageFailAlone(t *testing.T) {
 	page := must(client.EncryptEach(ctx, []*gatewayv1.EncryptRequest{
 		{Key: env("WRAP"), Plaintext: hello, Context: row},
 		{Key: env("DECRYPT"), Plaintext: hello},
-		{Key: "missing"},
+		{Key: "missing", Plaintext: hello},
 	}))
 	expect(t, page[2].Err, quorate.CodeUnknownKey)
 	opened := must(client.DecryptEach(ctx, []*gatewayv1.DecryptRequest{
@@ -111,6 +111,19 @@ func TestItemsOfAPageFailAlone(t *testing.T) {
 	if moved[0].Response.Version != 1 || len(made[0].Response.Plaintext) != 32 || len(derived[0].Response.Secret) != 64 {
 		t.Error(moved, made, derived)
 	}
+}
+
+func TestFailedItemCannotBeEncryptedAsEmpty(t *testing.T) {
+	client, key := connect(t, "SOCKET"), env("DECRYPT")
+	encrypt := func(plaintext []byte) (*gatewayv1.EncryptResponse, error) {
+		return client.Encrypt(ctx, &gatewayv1.EncryptRequest{Key: key, Plaintext: plaintext})
+	}
+	empty := must(encrypt([]byte{})).Ciphertext
+	batch := must(client.DecryptBatch(ctx, &gatewayv1.DecryptBatchRequest{Ciphertexts: [][]byte{empty, hello}})).Results
+	expect(t, second(encrypt(batch[1].Plaintext)), quorate.CodeInvalidInput)
+	must(encrypt(batch[0].Plaintext))
+	must(encrypt(must(client.Decrypt(ctx, &gatewayv1.DecryptRequest{Ciphertext: empty})).Plaintext))
+	must(encrypt(must(client.DecryptEach(ctx, []*gatewayv1.DecryptRequest{{Ciphertext: empty}}))[0].Response.Plaintext))
 }
 
 func TestOversizedRequestIsInvalid(t *testing.T) {
