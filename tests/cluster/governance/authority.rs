@@ -3,7 +3,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{
+    Cluster, eventually, exited, json, left_pending, left_pending_json, left_unproven, ok, stderr,
+};
 use quorate_types::{CiphertextHeader, Format, Reader};
 use serde_json::json;
 use std::{
@@ -78,9 +80,9 @@ fn removed_operators_grant_is_never_built_on() {
     remove_operator_behind(&mut cluster, &[4, 5]);
     for line in [format!("client add {planted}"), "key grant k --client planted".into()] {
         let file = path(&cluster, "planted.order");
-        ok(&run(&cluster, "former", &format!("--node 5 {line} --order-out {file}")));
+        left_pending(&run(&cluster, "former", &format!("--node 5 {line} --order-out {file}")));
         for node in [4, 5] {
-            ok(&run(&cluster, "former", &format!("--node {node} order submit {file}")));
+            left_unproven(&run(&cluster, "former", &format!("--node {node} order submit {file}")));
         }
     }
     cluster.start_coordinator();
@@ -258,7 +260,7 @@ fn revocation_counts_keys_that_only_a_home_or_the_coordinator_knows() {
         ok(&run(&cluster, "operator-1", &format!("client add {client}")));
     }
     let revoke = |cluster: &Cluster, home: &str, client: &str| {
-        run(cluster, home, &format!("--strict client revoke {client} --yes")).status.code()
+        run(cluster, home, &format!("client revoke {client} --yes")).status.code()
     };
     let create = "key create --purpose decrypt --client a --client b --client c \
         --committee 4,5 --threshold 2 --acknowledge-fragile --yes";
@@ -290,8 +292,8 @@ fn revocation_counts_keys_that_only_an_earlier_signers_home_knows() {
     // Returns the warnings of the proposal, and the result of its approval.
     let order = |cluster: &Cluster, [author, approver]: [&str; 2], line: &str| {
         let proposed = run(cluster, author, &format!("--output json {line}"));
-        let id = json(&proposed)["order"].as_str().unwrap().to_owned();
-        (stderr(&proposed), run(cluster, approver, &format!("--strict order approve {id} --yes")))
+        let id = left_pending_json(&proposed)["order"].as_str().unwrap().to_owned();
+        (stderr(&proposed), run(cluster, approver, &format!("order approve {id} --yes")))
     };
     for name in ["a", "b"] {
         let client = keygen(&cluster, "client", name);
@@ -354,12 +356,12 @@ fn member_without_a_share_names_its_silent_peers() {
         ok(&run(&cluster, "operator-1", create));
         let withdrawals = ["key disable k", "client revoke client --yes"].map(|line| {
             let file = path(&cluster, &line.replace(' ', "-"));
-            ok(&run(&cluster, "operator-1", &format!("{line} --order-out {file}")));
+            left_pending(&run(&cluster, "operator-1", &format!("{line} --order-out {file}")));
             format!("order submit {file}")
         });
         let rotate = format!("key rotate k --threshold 3 --committee {members}");
         let file = path(&cluster, "rotate");
-        ok(&run(
+        left_pending(&run(
             &cluster,
             "operator-1",
             &format!("{rotate} --acknowledge-fragile --order-out {file}"),
@@ -403,7 +405,11 @@ fn revocation_that_a_catch_up_missed_still_spreads() {
     cluster.key("k");
     let sealed = cluster.encrypt("k", PLAINTEXT);
     let file = path(&cluster, "revoke.order");
-    ok(&run(&cluster, "operator-1", &format!("client revoke client --yes --order-out {file}")));
+    left_pending(&run(
+        &cluster,
+        "operator-1",
+        &format!("client revoke client --yes --order-out {file}"),
+    ));
     cluster.kill(1);
     cluster.start_node(1);
     serving(&cluster, "operator-1", 5);
@@ -427,10 +433,11 @@ fn fork_at_one_node_is_shown_and_ended_by_the_next_order() {
     say(&cluster, "key grant k --client client --days 100");
     // This order gives and withdraws. Under a newer roster it only narrows, and does not spread.
     let file = path(&cluster, "late.order");
-    say(
+    left_pending(&run(
         &cluster,
+        "operator-1",
         &format!("key grant k --client client --days 200 --per-day 7 --order-out {file}"),
-    );
+    ));
     say(&cluster, "cluster seal --yes");
     assert!(say(&cluster, &format!("order show {file}")).contains("takes away still acts"));
     assert!(
@@ -489,7 +496,7 @@ fn only_operators_who_are_asked_void_a_revocation() {
     keygen(&cluster, "operator", "new");
     let (card, next) = (path(&cluster, "new/operator.card"), path(&cluster, "next"));
     let replace = format!("cluster operator replace operator-1 {card} --yes --roster-out {next}");
-    ok(&run(&cluster, "operator-1", &replace));
+    left_pending(&run(&cluster, "operator-1", &replace));
     [4, 5].into_iter().for_each(|node| cluster.kill(node));
     ok(&run(&cluster, "operator-1", "client revoke client"));
     (1..=3).for_each(|node| cluster.kill(node));
@@ -529,7 +536,11 @@ fn sealed_withdrawal_outlasts_an_order_at_few_nodes() {
     ok(&run(&cluster, "operator-1", &format!("client add {una}")));
     // Two orders of one revision: the grant becomes the base, and the withdrawal narrows it.
     let file = path(&cluster, "ungrant.order");
-    ok(&run(&cluster, "operator-1", &format!("key ungrant k --client client --order-out {file}")));
+    left_pending(&run(
+        &cluster,
+        "operator-1",
+        &format!("key ungrant k --client client --order-out {file}"),
+    ));
     cluster.kill(1);
     ok(&run(&cluster, "operator-1", "key grant k --client una"));
     cluster.stop_coordinator_hard();
@@ -585,12 +596,15 @@ fn signers_of_a_rotation_see_who_gets_the_version() {
     let say = |line: &str| run(&cluster, "operator-1", line);
     let [grant, rotation] = ["grant", "rotation"].map(|name| path(&cluster, name));
     ok(&say("group add web client"));
-    ok(&say(&format!("key grant k --group web --order-out {grant}")));
+    left_pending(&say(&format!("key grant k --group web --order-out {grant}")));
     ok(&say(&format!("order submit {grant}")));
     assert!(ok(&say(&format!("order show {grant}"))).contains("at revision 1 already"));
-    let written = say(&format!("key rotate k --client client --order-out {rotation}"));
-    ok(&written);
-    assert!(stderr(&written).contains("--client has no effect"));
+    for option in ["--client client", "--grant-days 5"] {
+        let refused = say(&format!("key rotate k {option}"));
+        assert_eq!(exited(&refused, 2), "");
+        assert!(stderr(&refused).contains("has no effect"), "{}", stderr(&refused));
+    }
+    left_pending(&say(&format!("key rotate k --order-out {rotation}")));
     let shown = ok(&say(&format!("order show {rotation}")));
     assert!(shown.contains("ACCESS") && shown.contains("group         web"), "{shown}");
 }
@@ -698,12 +712,12 @@ fn reports_show_access_through_groups() {
 fn three_operators_approve_side_by_side_and_seal() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let propose = |by: &str, line: &str, file: &str| {
-        ok(&run(&cluster, by, &format!("{line} --order-out {}", path(&cluster, file))));
+        left_pending(&run(&cluster, by, &format!("{line} --order-out {}", path(&cluster, file))));
     };
     let approve = |file: &str| {
         let file = path(&cluster, file);
         let signed = run(&cluster, "operator-2", &format!("order sign {file} --yes"));
-        if signed.status.success() {
+        if signed.status.code() == Some(9) {
             run(&cluster, "operator-2", &format!("order submit {file}"))
         } else {
             signed
@@ -736,17 +750,21 @@ fn three_operators_approve_side_by_side_and_seal() {
 
     // The next roster seals the same list as this one, and must void all the same.
     let roster = path(&cluster, "next.roster");
-    ok(&run(&cluster, "operator-3", &format!("cluster seal --yes --roster-out {roster}")));
-    ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
+    left_pending(&run(
+        &cluster,
+        "operator-3",
+        &format!("cluster seal --yes --roster-out {roster}"),
+    ));
+    left_pending(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
     ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
 
     // Operator 1 leaves, and signs one more key while the roster awaits its second signature.
     let remove = format!("cluster operator remove operator-1 --yes --roster-out {roster}");
-    assert!(ok(&run(&cluster, "operator-3", &remove)).contains("SEALS"));
+    assert!(left_pending(&run(&cluster, "operator-3", &remove)).contains("SEALS"));
     propose("operator-1", "key create late --purpose decrypt --client client", "late.order");
     ok(&approve("late.order"));
     let late = cluster.encrypt("late", PLAINTEXT);
-    ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
+    left_pending(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
     let submit = format!("cluster submit {roster}");
     let refused = stderr(&run(&cluster, "operator-2", &submit));
     assert!(refused.contains("would void them") && refused.contains("KEY late"), "{refused}");
@@ -759,11 +777,11 @@ fn three_operators_approve_side_by_side_and_seal() {
     assert!(ok(&run(&cluster, "operator-2", "cluster status")).contains("are put aside at node-1"));
 
     let seal = format!("cluster seal --yes --roster-out {roster}");
-    let shown = ok(&run(&cluster, "operator-3", &seal));
+    let shown = left_pending(&run(&cluster, "operator-3", &seal));
     let left_out = shown.lines().find(|line| line.contains("LEAVES OUT") && line.contains("late"));
     let hash = left_out.expect(&shown).split_whitespace().nth(2).unwrap();
-    ok(&run(&cluster, "operator-3", &format!("{seal} --adopt {hash}")));
-    ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
+    left_pending(&run(&cluster, "operator-3", &format!("{seal} --adopt {hash}")));
+    left_pending(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
     ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
     assert!(decrypts(&cluster, "client", &late));
     propose("operator-3", "share refresh late", "refresh.order");

@@ -6,7 +6,10 @@ mod meanwhile;
 mod stolen_keys;
 mod vetoes;
 
-use quorate_tests::{Cluster, binary, eventually, json, ok, reserved_address, stderr};
+use quorate_tests::{
+    Cluster, binary, eventually, exited, json, left_pending, left_pending_json, left_waiting, ok,
+    reserved_address, stderr,
+};
 use serde_json::Value;
 use std::{
     io::{BufRead, BufReader},
@@ -16,7 +19,8 @@ use std::{
 
 /// Proposes an order as the first operator, and approves it as the second.
 fn order(cluster: &Cluster, args: &[&str]) -> Output {
-    let proposed = ok(&cluster.operator(args));
+    // A freeze is in effect with one signature.
+    let proposed = exited(&cluster.operator(args), if args[0] == "freeze" { 0 } else { 9 });
     let (_, id) = proposed.rsplit_once("quorate order approve ").unwrap();
     let id = id.split_whitespace().next().unwrap();
     cluster.quorate("operator-2", &["order", "approve", id, "--yes"], b"")
@@ -94,7 +98,9 @@ fn orders_wait_and_one_operator_vetoes() {
     ok(&narrowed);
     assert!(stderr(&narrowed).contains("client client loses key vault for callers"));
     let mistyped = ["key", "grant", "vault", "--client", "client", "--add-claim", "usr=bob"];
-    assert!(stderr(&cluster.operator(&mistyped)).contains("--add-claim usr has no effect"));
+    let mistyped = cluster.operator(&mistyped);
+    exited(&mistyped, 2);
+    assert!(stderr(&mistyped).contains("adding the claim usr has no effect"));
     let added = claim("--add-claim", "user=bob");
     let vetoed = carol(&cluster, &["order", "veto", &announced(&cluster, &added)]);
     ok(&vetoed);
@@ -106,7 +112,8 @@ fn orders_wait_and_one_operator_vetoes() {
     assert!(access.contains("user=ada") && !access.contains("user=bob"), "{access}");
     // A waiting grant shows who gains, and its ID from the inbox vetoes it.
     ok(&order(&cluster, &["key", "ungrant", "vault", "--client", "client"]));
-    let proposed = ok(&cluster.operator(&["key", "grant", "vault", "--client", "client"]));
+    let proposed =
+        left_pending(&cluster.operator(&["key", "grant", "vault", "--client", "client"]));
     let id = &proposed.rsplit_once("quorate order approve ").unwrap().1[..16];
     let approved = cluster.quorate("operator-2", &["order", "approve", id, "--yes"], b"");
     let grant = announced(&cluster, &approved);
@@ -125,10 +132,12 @@ fn orders_wait_and_one_operator_vetoes() {
     );
     assert!(ok(&cluster.operator(&["cluster", "status"])).contains("export of key vault"));
     assert!(ok(&cluster.operator(&["order", "waiting"])).contains(&recipient));
-    let shorter = json(&carol(&cluster, &["cooling-off", "set", "0s", "--key", "vault"]));
+    let shorter =
+        left_pending_json(&carol(&cluster, &["cooling-off", "set", "0s", "--key", "vault"]));
     let id = shorter["order"].as_str().unwrap();
     let approved = cluster.operator(&["--output", "json", "order", "approve", id, "--yes"]);
-    assert_eq!(json(&approved)["done"], false, "a rule that waits is not done");
+    let report: Value = serde_json::from_str(&left_waiting(&approved)).unwrap();
+    assert_eq!(report["done"], false, "a rule that waits is not done");
     cluster.stop_coordinator();
     ok(&carol(&cluster, &["order", "veto", "--all", "--reason", "stolen laptops"]));
     assert_eq!(json(&carol(&cluster, &["order", "waiting"]))["orders"], serde_json::json!([]));
@@ -150,7 +159,7 @@ fn orders_wait_and_one_operator_vetoes() {
     watch.wait().unwrap();
     assert!(waited && vetoed, "{seen:?}");
 
-    let ended = cluster.operator(&["--strict", "order", "veto", "--end"]);
+    let ended = cluster.operator(&["order", "veto", "--end"]);
     assert_eq!(ended.status.code(), Some(9), "{}", stderr(&ended));
     assert!(stderr(&ended).contains("operator-3 still vetoes everything"), "{}", stderr(&ended));
 }

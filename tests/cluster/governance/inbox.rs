@@ -7,7 +7,7 @@ use quorate_client::{
     board::{Inbox, Papers, Stage},
     operator::Via,
 };
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, json, left_pending, left_pending_json, ok, stderr};
 use serde_json::Value;
 use std::{
     fs,
@@ -26,7 +26,7 @@ fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
 
 /// Runs a command as Alice, and returns the ID of its proposal.
 fn propose(cluster: &Cluster, line: &str) -> String {
-    let report = json(&run(cluster, ALICE, &format!("--output json {line}")));
+    let report = left_pending_json(&run(cluster, ALICE, &format!("--output json {line}")));
     assert_eq!(report["done"], false, "{report}");
     report["order"].as_str().unwrap().to_owned()
 }
@@ -102,7 +102,7 @@ fn an_application_gets_its_key(cluster: &Cluster) {
     let is_notice =
         |finding: &Value| finding["mend"] == mend.as_str() && finding["severity"] == "notice";
     assert!(status["findings"].as_array().unwrap().iter().any(is_notice), "{status}");
-    assert!(ok(&approve(cluster, ALICE, &id)).contains("1 of 2"), "nobody counts twice");
+    assert!(left_pending(&approve(cluster, ALICE, &id)).contains("1 of 2"), "nobody counts twice");
     fails(&run(cluster, BOB, &format!("order approve {id}")), 2, "needs a terminal");
     fails(&approve(cluster, BOB, &id[..4]), 2, "8 digits");
     assert!(!approve(cluster, "client", &id).status.success());
@@ -249,7 +249,7 @@ fn sets_and_postings_take_the_same_way(cluster: &Cluster) {
     let import = format!("key import old --from {} --seed --yes", seed.display());
     let id = propose(cluster, &format!("{import} --purpose sign --client shop"));
     fails(&run(cluster, ALICE, &format!("{import} --order {id}")), 2, "all its signatures");
-    assert!(ok(&approve(cluster, BOB, &id)).contains("operator-1 deals the key"));
+    assert!(left_pending(&approve(cluster, BOB, &id)).contains("operator-1 deals the key"));
     assert!(ok(&run(cluster, ALICE, &format!("{import} --order {id}"))).contains("is created"));
 
     // A freeze is listed until a quorum confirms it, and its lifting travels as a file.
@@ -259,9 +259,9 @@ fn sets_and_postings_take_the_same_way(cluster: &Cluster) {
     ok(&approve(cluster, BOB, frozen));
     assert!(stages(cluster).is_empty());
     let file = cluster.home("lift.order").display().to_string();
-    ok(&run(cluster, CAROL, &format!("freeze lift {frozen} --order-out {file}")));
+    left_pending(&run(cluster, CAROL, &format!("freeze lift {frozen} --order-out {file}")));
     assert!(ok(&run(cluster, BOB, &format!("order show {file}"))).contains("1 of the 2"));
-    ok(&run(cluster, BOB, &format!("order sign {file} --yes")));
+    left_pending(&run(cluster, BOB, &format!("order sign {file} --yes")));
     assert!(ok(&run(cluster, BOB, "freeze list")).contains("audit"));
     ok(&run(cluster, BOB, &format!("order submit {file}")));
     assert!(!ok(&run(cluster, BOB, "freeze list")).contains("audit"));
@@ -273,8 +273,8 @@ fn an_overtaken_end_of_a_mandate_is_stale(cluster: &Cluster) {
     };
     ok(&approve(cluster, BOB, &give(5)));
     let file = cluster.home("end.order").display().to_string();
-    ok(&run(cluster, ALICE, &format!("mandate end app/ --order-out {file}")));
-    ok(&run(cluster, BOB, &format!("order sign {file} --yes")));
+    left_pending(&run(cluster, ALICE, &format!("mandate end app/ --order-out {file}")));
+    left_pending(&run(cluster, BOB, &format!("order sign {file} --yes")));
     let overtaken = [propose(cluster, "mandate end app/"), give(1)];
     ok(&approve(cluster, BOB, &give(9)));
     assert_eq!(stages(cluster), ["stale", "stale"]);
@@ -282,7 +282,7 @@ fn an_overtaken_end_of_a_mandate_is_stale(cluster: &Cluster) {
         fails(&approve(cluster, BOB, &id), 2, "stays in force");
         ok(&run(cluster, ALICE, &format!("order reject {id} --reason overtaken")));
     }
-    fails(&run(cluster, BOB, &format!("--strict order submit {file}")), 9, "stays in force");
+    fails(&run(cluster, BOB, &format!("order submit {file}")), 9, "stays in force");
     ok(&approve(cluster, BOB, &propose(cluster, "mandate end app/")));
     assert!(stages(cluster).is_empty());
 }
@@ -349,7 +349,7 @@ fn backups_and_rosters_take_the_same_way(cluster: &Cluster) {
     // A new roster makes open orders stale, but not those that the leaving operator has submitted.
     let outdated = propose(cluster, "key disable raced");
     let dropped = ["client revoke crm --yes", "key require-approval raced --approver operator-3"]
-        .map(|line| json(&run(cluster, BOB, &format!("--output json {line}"))));
+        .map(|line| left_pending_json(&run(cluster, BOB, &format!("--output json {line}"))));
     let id = propose(cluster, "cluster operator remove operator-2 --yes");
     let approved = approve(cluster, CAROL, &id);
     assert!(ok(&approved).contains("roster version 2 holds"));

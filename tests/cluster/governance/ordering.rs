@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, binary, json, ok, stderr};
+use quorate_tests::{Cluster, binary, json, left_pending, left_pending_json, ok, stderr};
 use serde_json::Value;
 use std::{
     fs,
@@ -78,7 +78,7 @@ impl Change {
 
     /// Returns the ID that the author is told.
     fn propose(&self, cluster: &Cluster) -> String {
-        let proposed = strict(cluster, ALICE, &format!("--output json {}", self.command), PENDING);
+        let proposed = exits(cluster, ALICE, &format!("--output json {}", self.command), PENDING);
         assert!(stderr(&proposed).lines().last().unwrap().contains(r#""kind":"pending""#));
         let report: Value = serde_json::from_slice(&proposed.stdout).unwrap();
         assert_eq!(report["done"], false, "{report}");
@@ -91,8 +91,8 @@ fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
 }
 
 #[track_caller]
-fn strict(cluster: &Cluster, home: &str, line: &str, code: i32) -> Output {
-    let output = run(cluster, home, &format!("--strict {line}"));
+fn exits(cluster: &Cluster, home: &str, line: &str, code: i32) -> Output {
+    let output = run(cluster, home, line);
     assert_eq!(output.status.code(), Some(code), "{line}: {}", stderr(&output));
     output
 }
@@ -122,7 +122,7 @@ fn every_kind_of_order_takes_every_way() {
         ));
         card
     });
-    strict(
+    exits(
         &cluster,
         ALICE,
         &format!("backup start --threshold 2 --key k --custodian {}", cards.join(" ")),
@@ -137,19 +137,19 @@ fn every_kind_of_order_takes_every_way() {
 }
 
 fn directly(cluster: &Cluster) {
-    strict(cluster, ALICE, "--unproven key describe k --tag a=b", UNPROVEN);
+    exits(cluster, ALICE, "--unproven key describe k --tag a=b", UNPROVEN);
     let home = quorate_client::Home::open(cluster.home(ALICE)).unwrap();
     let (key, file) = (home.cluster().roster().operators[0].key, path(cluster, "canary"));
-    strict(cluster, ALICE, &format!("canary appoint 1 ada={key} --out {file}"), PENDING);
-    strict(
+    exits(cluster, ALICE, &format!("canary appoint 1 ada={key} --out {file}"), PENDING);
+    exits(
         cluster,
         ALICE,
         &format!("share refresh --all --order-out {}", path(cluster, "many")),
         PENDING,
     );
-    strict(cluster, ALICE, &format!("order submit {}", path(cluster, "many")), 0);
+    exits(cluster, ALICE, &format!("order submit {}", path(cluster, "many")), 0);
     for change in changes(cluster, 1) {
-        strict(cluster, ALICE, &change.command, 0);
+        exits(cluster, ALICE, &change.command, 0);
         assert!(change.is_in_effect(cluster), "{}", change.command);
     }
 }
@@ -159,15 +159,15 @@ fn add_operators(cluster: &Cluster) {
         let (dir, file) = (path(cluster, name), path(cluster, "next.roster"));
         let keygen = format!("operator keygen --dir {dir} --name {name}");
         without_home(&keygen);
-        ok(&run(
+        left_pending(&run(
             cluster,
             ALICE,
             &format!("cluster operator add {dir}/operator.card --yes --roster-out {file}"),
         ));
         if name == CAROL {
-            strict(cluster, BOB, &format!("cluster sign {file} --yes"), PENDING);
+            exits(cluster, BOB, &format!("cluster sign {file} --yes"), PENDING);
         }
-        strict(cluster, ALICE, &format!("cluster submit {file}"), 0);
+        exits(cluster, ALICE, &format!("cluster submit {file}"), 0);
         without_home(&format!("{keygen} --roster {}/roster.json", path(cluster, ALICE)));
     }
 }
@@ -175,18 +175,18 @@ fn add_operators(cluster: &Cluster) {
 fn by_file(cluster: &Cluster) {
     let file = path(cluster, "papers");
     for change in changes(cluster, 2) {
-        strict(
+        exits(
             cluster,
             ALICE,
             &format!("{} {} {file}", change.command, change.file_option),
             PENDING,
         );
-        assert!(!run(cluster, BOB, &format!("--strict order submit {file}")).status.success());
-        let shown = json(&strict(cluster, BOB, &format!("--output json order show {file}"), 0));
+        assert!(!run(cluster, BOB, &format!("order submit {file}")).status.success());
+        let shown = json(&exits(cluster, BOB, &format!("--output json order show {file}"), 0));
         assert_eq!((&shown["signed_by"], &shown["needed"]), (&Value::from([ALICE]), &2.into()));
-        tells(&strict(cluster, BOB, &format!("order sign {file} --yes"), PENDING), &change.review);
+        tells(&exits(cluster, BOB, &format!("order sign {file} --yes"), PENDING), &change.review);
         assert!(!change.is_in_effect(cluster), "{}", change.command);
-        let submitted = strict(cluster, CAROL, &format!("--output json order submit {file}"), 0);
+        let submitted = exits(cluster, CAROL, &format!("--output json order submit {file}"), 0);
         assert_eq!(json(&submitted)["done"], true);
         assert!(change.is_in_effect(cluster), "{}", change.command);
     }
@@ -195,9 +195,9 @@ fn by_file(cluster: &Cluster) {
 fn by_inbox(cluster: &Cluster) {
     for change in changes(cluster, 3) {
         let id = change.propose(cluster);
-        strict(cluster, ALICE, &format!("order approve {id} --yes"), PENDING);
+        exits(cluster, ALICE, &format!("order approve {id} --yes"), PENDING);
         assert!(!change.is_in_effect(cluster), "{}", change.command);
-        tells(&strict(cluster, BOB, &format!("order approve {id} --yes"), 0), &change.review);
+        tells(&exits(cluster, BOB, &format!("order approve {id} --yes"), 0), &change.review);
         assert!(change.is_in_effect(cluster), "{}", change.command);
         let shown = json(&run(cluster, CAROL, &format!("--output json order show {id}")));
         assert!(shown["hash"].as_str().unwrap().starts_with(&id), "one ID, {id}: {shown}");
@@ -207,25 +207,27 @@ fn by_inbox(cluster: &Cluster) {
 fn a_freeze_bridges_a_proposed_revocation(cluster: &Cluster) {
     let sealed = cluster.encrypt("k", b"secret");
     let proposed = run(cluster, ALICE, "--output json client revoke client");
-    let id = json(&proposed)["order"].as_str().unwrap().to_owned();
+    let id = left_pending_json(&proposed)["order"].as_str().unwrap().to_owned();
     tells(&proposed, "not in effect yet");
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
-    let advice =
-        stderr(&proposed).trim().rsplit_once("quorate ").unwrap().1.replace("TEXT", "stolen");
-    let frozen = json(&strict(cluster, ALICE, &format!("--output json {advice}"), 0));
+    let error: Value = serde_json::from_str(stderr(&proposed).lines().last().unwrap()).unwrap();
+    let message = error["error"]["message"].as_str().unwrap();
+    let advice = message.rsplit_once("quorate ").unwrap().1.replace("TEXT", "stolen");
+    let frozen = json(&exits(cluster, ALICE, &format!("--output json {advice}"), 0));
     assert_eq!(cluster.decrypt(&sealed).status.code(), Some(3));
-    strict(cluster, ALICE, &format!("order reject {id} --reason found"), 0);
+    exits(cluster, ALICE, &format!("order reject {id} --reason found"), 0);
 
-    // The variable and the home's setting do what the option does.
+    let listed = json(&run(cluster, BOB, "--output json order list"));
+    let is_freeze = |entry: &Value| entry["kind"] == "freeze" && entry["hash"] == frozen["order"];
+    assert!(listed.as_array().unwrap().iter().any(is_freeze), "{listed}");
+
     let file = path(cluster, "lift.order");
     let lift = format!("freeze lift {} --order-out {file}", frozen["order"].as_str().unwrap());
-    for (value, code) in [("0", 0), ("", 0), ("1", PENDING)] {
-        let mut command = Command::new(binary("quorate"));
-        command.env("QUORATE_STRICT", value).arg("--home").arg(cluster.home(BOB));
-        assert_eq!(command.args(lift.split(' ')).output().unwrap().status.code(), Some(code));
-    }
+    exits(cluster, BOB, &lift, PENDING);
+    // A stored home may have this line, which changes nothing.
     let config = cluster.home(CAROL).join("quorate.toml");
-    fs::write(&config, format!("strict = true\n{}", fs::read_to_string(&config).unwrap())).unwrap();
+    fs::write(&config, format!("strict = false\n{}", fs::read_to_string(&config).unwrap()))
+        .unwrap();
     let signed = run(cluster, CAROL, &format!("order sign {file} --yes"));
     assert_eq!(signed.status.code(), Some(PENDING));
     tells(&signed, "stolen");
@@ -234,14 +236,18 @@ fn a_freeze_bridges_a_proposed_revocation(cluster: &Cluster) {
 }
 
 fn into_a_veto(cluster: &Cluster) {
-    let rule = json(&run(cluster, ALICE, "--output json cooling-off set 1h"));
-    strict(cluster, BOB, &format!("order approve {} --yes", rule["order"].as_str().unwrap()), 0);
+    let rule = left_pending_json(&run(cluster, ALICE, "--output json cooling-off set 1h"));
+    exits(cluster, BOB, &format!("order approve {} --yes", rule["order"].as_str().unwrap()), 0);
+    for digits in [8, 64] {
+        let late = format!("order veto {}", &rule["order"].as_str().unwrap()[..digits]);
+        tells(&exits(cluster, CAROL, &late, 1), "too late");
+    }
     for change in changes(cluster, 4) {
         let id = change.propose(cluster);
         let approve = format!("order approve {id} --yes");
-        tells(&strict(cluster, BOB, &approve, WAITING), &id[..8]);
-        strict(cluster, CAROL, &format!("order veto {id}"), 0);
-        assert!(!run(cluster, BOB, &format!("--strict {approve}")).status.success());
+        tells(&exits(cluster, BOB, &approve, WAITING), &id[..8]);
+        exits(cluster, CAROL, &format!("order veto {id}"), 0);
+        assert!(!run(cluster, BOB, &approve).status.success());
         assert!(!change.is_in_effect(cluster), "{}", change.command);
     }
 }

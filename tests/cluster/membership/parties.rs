@@ -2,7 +2,7 @@
 //! coordinator comes back; rosters that have forked are one chain again.
 
 use quorate_client::{Client, EncryptionContext};
-use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, left_pending, ok, stderr};
 use std::{
     fs,
     process::{Command, Output},
@@ -94,14 +94,14 @@ fn lost_operator_key_is_replaced() {
     let client = keygen(&cluster, "client", "app");
     let (_, key) = client.split_once('=').expect("NAME=KEY");
     // The third has signed an order, and two more could complete it.
-    ok(&as_third(&["client", "add", "app", key, "--order-out", order]));
-    ok(&cluster.quorate("operator-2", &["order", "sign", order, "--yes"], b""));
+    left_pending(&as_third(&["client", "add", "app", key, "--order-out", order]));
+    left_pending(&cluster.quorate("operator-2", &["order", "sign", order, "--yes"], b""));
 
     let new = keygen(&cluster, "operator", "operator-4");
     let replace = ["cluster", "operator", "replace", "operator-3", &new, "--roster-out", file];
-    let shown = ok(&cluster.operator(&[&replace[..], &["--yes"]].concat()));
+    let shown = left_pending(&cluster.operator(&[&replace[..], &["--yes"]].concat()));
     assert!(shown.contains("operator operator-3 LEAVES"), "{shown}");
-    ok(&cluster.quorate("operator-2", &["cluster", "sign", file, "--yes"], b""));
+    left_pending(&cluster.quorate("operator-2", &["cluster", "sign", file, "--yes"], b""));
     ok(&cluster.quorate("operator-2", &["cluster", "submit", file], b""));
 
     let refused = failed(&as_third(&["order", "submit", order]));
@@ -118,8 +118,8 @@ fn lost_operator_key_is_replaced() {
     let mut finish = Command::new(binary("quorate"));
     finish.args(complete).arg(&home).arg("--roster").arg(home.join("roster.json"));
     ok(&finish.output().expect("quorate runs"));
-    ok(&cluster.operator(&["client", "add", "app", key, "--order-out", order]));
-    ok(&cluster.quorate("operator-4", &["order", "sign", order, "--yes"], b""));
+    left_pending(&cluster.operator(&["client", "add", "app", key, "--order-out", order]));
+    left_pending(&cluster.quorate("operator-4", &["order", "sign", order, "--yes"], b""));
     ok(&cluster.quorate("operator-4", &["order", "submit", order], b""));
     assert!(ok(&cluster.operator(&["client", "list"])).contains("app"));
 }
@@ -171,7 +171,7 @@ fn what_a_cluster_lacks_is_told() {
     let (client, order) = (keygen(&cluster, "client", "app"), cluster.home("order"));
     let (_, key) = client.split_once('=').expect("NAME=KEY");
     let order = order.to_str().expect("a path");
-    ok(&cluster.operator(&["client", "add", "app", key, "--order-out", order]));
+    left_pending(&cluster.operator(&["client", "add", "app", key, "--order-out", order]));
     let address = free_address();
     let moved =
         cluster.operator(&["cluster", "coordinator", "endpoint", "coordinator-2", &address]);

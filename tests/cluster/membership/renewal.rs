@@ -12,7 +12,9 @@ mod terms;
 use crate::disasters::recovery::appoint_custodians;
 use quorate_audit::{LogCheckpoint, Note, TreeHead, VerifierKey};
 use quorate_node::{Config, kek};
-use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
+use quorate_tests::{
+    Cluster, binary, eventually, json, left_pending, left_pending_json, ok, stderr,
+};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -42,10 +44,18 @@ fn report(cluster: &Cluster, home: &str, line: &str) -> Value {
     json(&run(cluster, home, &format!("--output json {line}")))
 }
 
+/// Returns the report of a command whose order needs another signature.
+#[track_caller]
+fn proposal(cluster: &Cluster, home: &str, line: &str) -> Value {
+    left_pending_json(&run(cluster, home, &format!("--output json {line}")))
+}
+
 /// Has Alice propose a command, and Bob approve it.
 #[track_caller]
 pub(crate) fn order(cluster: &Cluster, line: &str) -> Output {
-    let proposed = report(cluster, ALICE, line);
+    // A freeze is in effect with one signature.
+    let first = if line.starts_with("freeze") { report } else { proposal };
+    let proposed = first(cluster, ALICE, line);
     run(cluster, BOB, &format!("order approve {} --yes", proposed["order"].as_str().unwrap()))
 }
 
@@ -182,12 +192,12 @@ fn signs_once(cluster: &Cluster, card: &str, code: &str) {
     ends(&mistyped, REFUSED, "the code does not fit");
 
     let proposed = run(cluster, ALICE, &format!("cluster renew node-3 {card} {code} --yes"));
-    has(&ok(&proposed), "signed by 1 of 2");
+    has(&left_pending(&proposed), "signed by 1 of 2");
     let covered = "2 moves of key versions, 1 schedule of versions, the mandate for shop/";
     has(&stderr(&proposed), covered);
     has(&stderr(&proposed), "dealing to node-3 is halted. Go on only if");
     ends(&run(cluster, BOB, &format!("cluster renew 3 {wrong}")), REFUSED, "nothing is signed");
-    let waiting = report(cluster, BOB, "cluster renew --yes");
+    let waiting = proposal(cluster, BOB, "cluster renew --yes");
     assert_eq!(waiting["signatures"], 1);
     for line in ["cluster status", "order pending"] {
         has(&ok(&run(cluster, BOB, line)), "quorate cluster renew node-3 --code CODE");
@@ -401,7 +411,7 @@ fn round_renews_every_node_in_turn() {
         for node in [1, 2, 3, 4, 5, 1] {
             assert_eq!(report(cluster, CAROL, "cluster renew")["next"], node);
             let (card, code) = prepare(cluster, node);
-            ok(&run(cluster, ALICE, &format!("cluster renew {card} {code} --yes")));
+            left_pending(&run(cluster, ALICE, &format!("cluster renew {card} {code} --yes")));
             ends(&run(cluster, BOB, &format!("cluster renew {code} --yes")), WAITING, "order veto");
             eventually("the cooling-off ends", || has_cooled_off(cluster));
             assert_eq!(report(cluster, CAROL, "cluster renew")["stage"], "closed");

@@ -2,7 +2,7 @@
 //! place.
 
 use quorate_client::{Client, EncryptionContext};
-use quorate_tests::{Cluster, binary, eventually, json, ok};
+use quorate_tests::{Cluster, binary, eventually, json, left_pending, ok};
 use std::process::{Command, Output};
 
 const PLAINTEXT: &[u8] = b"who owns my key?";
@@ -209,15 +209,15 @@ fn several_operators_sign_a_roster_as_a_file() {
     let card = cluster.new_node(4, "");
     let (card, file) = (card.to_str().expect("a path"), cluster.home("next"));
     let file = file.to_str().expect("a path");
-    let alone = ok(&cluster.operator(&["cluster", "add", "--node-file", card]));
+    let alone = left_pending(&cluster.operator(&["cluster", "add", "--node-file", card]));
     assert!(alone.contains("proposed, and signed by 1 of 2"), "{alone}");
     assert!(!ok(&cluster.operator(&["cluster", "show"])).contains("node-4"));
     let add = ["cluster", "add", "--node-file", card, "--roster-out", file];
-    let shown = ok(&cluster.operator(&add));
+    let shown = left_pending(&cluster.operator(&add));
     assert!(shown.contains("JOINS       node-4"), "{shown}");
     let early = failed(&cluster.operator(&["cluster", "submit", file]));
     assert!(early.contains("1 of 2 operators signed"), "{early}");
-    ok(&cluster.quorate("operator-2", &["cluster", "sign", file, "--yes"], b""));
+    left_pending(&cluster.quorate("operator-2", &["cluster", "sign", file, "--yes"], b""));
     let done = ok(&cluster.quorate("operator-3", &["cluster", "submit", file], b""));
     assert!(done.contains("roster version 2 holds"), "{done}");
     // The others' homes have the old roster; what they order is under the new one.
@@ -237,8 +237,8 @@ fn several_operators_sign_a_roster_as_a_file() {
         "--order-out",
         order,
     ];
-    ok(&cluster.operator(&create));
-    ok(&cluster.quorate("operator-2", &["order", "sign", order, "--yes"], b""));
+    left_pending(&cluster.operator(&create));
+    left_pending(&cluster.quorate("operator-2", &["order", "sign", order, "--yes"], b""));
     ok(&cluster.quorate("operator-2", &["order", "submit", order], b""));
     assert!(ok(&cluster.operator(&["order", "list"])).contains("demo"));
     // Another one in the same version is refused.

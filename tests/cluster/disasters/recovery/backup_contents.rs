@@ -7,7 +7,7 @@ use super::{
 use crate::keys::holders::{assert_has, copy, ends};
 use quorate_board::lasting::Lasting;
 use quorate_recovery::{Manifest, Remains};
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, exited, json, left_pending, ok, stderr};
 use std::fs;
 
 const ALICE: &str = "operator-1";
@@ -30,8 +30,8 @@ fn restore_has_exactly_the_freezes_in_force() {
     decide(&cluster, &format!("freeze lift {lifted}"), &["operator-3", BOB]);
     let roster = file(&cluster, "next.roster");
     let remove = format!("cluster operator remove operator-3 --yes --roster-out {roster}");
-    ok(&quorate(&cluster, ALICE, &remove));
-    ok(&quorate(&cluster, BOB, &format!("cluster sign {roster} --yes")));
+    left_pending(&quorate(&cluster, ALICE, &remove));
+    left_pending(&quorate(&cluster, BOB, &format!("cluster sign {roster} --yes")));
     ok(&quorate(&cluster, BOB, &format!("cluster submit {roster}")));
     cluster.wait_until_serving();
     let code = json(&quorate(&cluster, ALICE, &fetch))["code"].as_str().unwrap().to_owned();
@@ -84,8 +84,11 @@ fn unlisted_copy_is_covered(cluster: &Cluster, code: &str, node_codes: &str) {
     // The real homes must not pledge themselves to this plan.
     copy(cluster, ALICE, "author");
     copy(cluster, BOB, "signer");
-    let plan =
-        ok(&quorate(cluster, "author", &format!("recovery plan {offers} {unlisted} --out {dir}")));
+    let plan = left_pending(&quorate(
+        cluster,
+        "author",
+        &format!("recovery plan {offers} {unlisted} --out {dir}"),
+    ));
     assert_has(&plan, &format!("no operator's fetch vouches for backup {code}"));
     assert_has(&plan, "An operator with that release upgrades quorate first");
     assert!(!plan.contains("WARNING: the codes of release"), "{plan}");
@@ -94,14 +97,14 @@ fn unlisted_copy_is_covered(cluster: &Cluster, code: &str, node_codes: &str) {
         format!("custodian deal {dir} --paper {page} --consent {}", after(&plan, "\nrecovery "));
     let path = format!("{dir}/plan.qvol");
     let whole = fs::read(&path).unwrap();
-    for (party, line) in [("signer", sign), ("carol", deal)] {
+    for (party, line, code) in [("signer", sign, 9), ("carol", deal, 0)] {
         let mut frames = Remains::default();
         frames.add_volume(&whole);
         frames.remove::<Lasting>();
         fs::write(&path, frames.to_volume()).unwrap();
         assert_has(&stderr(&quorate(cluster, party, &line)), "it was changed");
         fs::write(&path, &whole).unwrap();
-        ok(&quorate(cluster, party, &line));
+        exited(&quorate(cluster, party, &line), code);
     }
 }
 
@@ -113,16 +116,29 @@ fn earlier_offer_is_named(cluster: &Cluster) {
     frames.add_volume(&fs::read(&path).unwrap());
     frames.remove::<Manifest>();
     fs::write(path, frames.to_volume()).unwrap();
-    let plan =
-        ok(&quorate(cluster, "author", &format!("recovery plan {offers} {backup} --out {dir}")));
+    let plan = left_pending(&quorate(
+        cluster,
+        "author",
+        &format!("recovery plan {offers} {backup} --out {dir}"),
+    ));
     assert_has(&plan, "upgrade quorate-node and plan with new offers of: node-2\n");
 }
 
 /// Has the first signer propose something, and the other approve it. Returns its ID.
-pub(super) fn decide(cluster: &Cluster, line: &str, [first, second]: &[&str; 2]) -> String {
+pub(super) fn decide(cluster: &Cluster, line: &str, operators: &[&str; 2]) -> String {
+    approve(cluster, line, operators, 0)
+}
+
+/// Does [`decide`] for an approval that ends with this exit code.
+pub(super) fn approve(
+    cluster: &Cluster,
+    line: &str,
+    [first, second]: &[&str; 2],
+    code: i32,
+) -> String {
     let proposed = quorate(cluster, first, &format!("--output json {line}"));
     let proposed: serde_json::Value = serde_json::from_slice(&proposed.stdout).unwrap();
     let id = proposed["order"].as_str().unwrap();
-    ok(&quorate(cluster, second, &format!("order approve {id} --yes")));
+    exited(&quorate(cluster, second, &format!("order approve {id} --yes")), code);
     id.to_owned()
 }

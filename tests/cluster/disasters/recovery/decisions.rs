@@ -6,7 +6,7 @@ use super::{
     wipe_servers,
 };
 use crate::keys::holders::{assert_has, ends};
-use quorate_tests::{Cluster, eventually, ok, stderr};
+use quorate_tests::{Cluster, eventually, left_pending, ok, stderr};
 use std::fs;
 
 const ALICE: &str = "operator-1";
@@ -38,8 +38,8 @@ fn restore_keeps_exactly_what_was_in_effect() {
     assert_has(&ok(&quorate(&cluster, ALICE, "recovery plan")), "backup fetch");
     let roster = file(&cluster, "unused.roster");
     let remove = format!("cluster operator remove operator-3 --yes --roster-out {roster}");
-    ok(&quorate(&cluster, ALICE, &remove));
-    ok(&quorate(&cluster, BOB, &format!("cluster sign {roster} --yes")));
+    left_pending(&quorate(&cluster, ALICE, &remove));
+    left_pending(&quorate(&cluster, BOB, &format!("cluster sign {roster} --yes")));
     let guide = quorate(&cluster, ALICE, &format!("recovery plan {backup} {roster}"));
     assert_has(&format!("{}{}", ok(&guide), stderr(&guide)), "may never have taken effect");
     fs::write(file(&cluster, "backup/roster.json"), "").unwrap();
@@ -91,8 +91,8 @@ fn restore_keeps_exactly_what_was_in_effect() {
 fn delete_namesake(cluster: &Cluster) -> String {
     order(cluster, "key create reused --purpose decrypt --client client --quick-deletion");
     let stale = file(cluster, "stale.order");
-    ok(&quorate(cluster, BOB, &format!("key disable reused --order-out {stale}")));
-    ok(&quorate(cluster, ALICE, &format!("order sign {stale} --yes")));
+    left_pending(&quorate(cluster, BOB, &format!("key disable reused --order-out {stale}")));
+    left_pending(&quorate(cluster, ALICE, &format!("order sign {stale} --yes")));
     ok(&quorate(cluster, ALICE, "freeze key reused --reason leak"));
     order(cluster, "key schedule-deletion reused --after 2s --yes");
     eventually("the deletion", || {
@@ -104,7 +104,7 @@ fn delete_namesake(cluster: &Cluster) -> String {
 /// Leaves a vetoed grant, an unsubmitted deletion, a withdrawn proposal and one operator's freeze.
 fn decide(cluster: &Cluster) {
     let propose = |home: &str, line: &str| {
-        let printed = ok(&quorate(cluster, home, line));
+        let printed = left_pending(&quorate(cluster, home, line));
         let (_, id) = printed.split_once("order approve ").unwrap();
         id.split(|c: char| !c.is_ascii_hexdigit()).next().unwrap().to_owned()
     };
@@ -117,8 +117,8 @@ fn decide(cluster: &Cluster) {
 
     let unused = file(cluster, "unused.order");
     let delete = format!("key schedule-deletion living --after 1s --yes --order-out {unused}");
-    ok(&quorate(cluster, BOB, &delete));
-    ok(&quorate(cluster, ALICE, &format!("order sign {unused} --yes")));
+    left_pending(&quorate(cluster, BOB, &delete));
+    left_pending(&quorate(cluster, ALICE, &format!("order sign {unused} --yes")));
 
     let mistake = propose(ALICE, "key disable files");
     ok(&quorate(cluster, ALICE, &format!("order reject {mistake} --reason mistake")));

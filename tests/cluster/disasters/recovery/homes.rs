@@ -2,7 +2,7 @@
 
 use super::{
     PLAINTEXT, RESTORE_TOGETHER, Reader, appoint_custodians, assert_opens,
-    backup_contents::decide,
+    backup_contents::{approve, decide},
     file,
     late::{administer, after, prepare},
     quorate,
@@ -15,7 +15,7 @@ use quorate_board::{Notice, Posting, SignedPosting, lasting::Lasting};
 use quorate_client::Home;
 use quorate_recovery::{Remains, fetch_report::SignedFetch};
 use quorate_rpc::room::now;
-use quorate_tests::{Cluster, eventually, ok, stderr};
+use quorate_tests::{Cluster, eventually, left_pending, ok, stderr};
 use quorate_types::{Format, Millis, Signed};
 use std::fs;
 
@@ -24,6 +24,7 @@ const BOB: &str = "operator-2";
 const CAROL: &str = "operator-3";
 const REFUSED: i32 = 3;
 const VERIFICATION: i32 = 5;
+const WAITING: i32 = 8;
 
 #[test]
 #[ignore = "long"]
@@ -48,7 +49,7 @@ fn older_backup_is_refused_and_keeps_what_its_signers_have_signed() {
     decide(&cluster, "key require-approval ruled --approver operator-3", &[CAROL, BOB]);
     decide(&cluster, "cooling-off set 48h --key ruled", &[BOB, ALICE]);
     // This end waits, and so could have been vetoed.
-    decide(&cluster, "key require-approval ruled --none", &[ALICE, BOB]);
+    approve(&cluster, "key require-approval ruled --none", &[ALICE, BOB], WAITING);
     order(&cluster, "key create later --purpose decrypt --client client");
     decide(&cluster, "key require-approval later --approver operator-3", &[ALICE, BOB]);
     // Their last signer takes no part in the recovery.
@@ -145,8 +146,8 @@ fn copies_are_judged_by_their_age(cluster: &Cluster) {
         let line = format!("recovery plan {offers} {backup} --accept-lost-keys --out {dir}");
         quorate(cluster, &author, &line)
     };
-    ok(&plan(ALICE, "newer"));
-    ok(&plan(BOB, "newer"));
+    left_pending(&plan(ALICE, "newer"));
+    left_pending(&plan(BOB, "newer"));
     assert_has(&ends(&plan(BOB, "backup"), VERIFICATION), "older than the copy");
     copy(cluster, "desk/backup", "desk/unlisted");
     fs::remove_file(file(cluster, "unlisted/fetched.qvol")).unwrap();
@@ -156,7 +157,7 @@ fn copies_are_judged_by_their_age(cluster: &Cluster) {
         assert_has(&ends(&plan(BOB, old), VERIFICATION), "older than the copy");
     }
     redate(cluster, "by-operator", ALICE, now());
-    ok(&plan(BOB, "by-operator"));
+    left_pending(&plan(BOB, "by-operator"));
 }
 
 #[test]
@@ -169,8 +170,12 @@ fn second_recovery_keeps_what_an_unconfirmed_one_has_taken_from_a_home() {
     for name in ["first", "second"] {
         let (codes, dir) = (prepare(&mut cluster, name, &[1, 2, 3]), file(&cluster, name));
         let plan = format!("recovery plan {dir}.offers{sources} --out {dir}");
-        let digits = after(&ok(&quorate(&cluster, ALICE, &plan)), "\nrecovery ");
-        ok(&quorate(&cluster, BOB, &format!("recovery sign {dir} --node-codes {codes} --yes")));
+        let digits = after(&left_pending(&quorate(&cluster, ALICE, &plan)), "\nrecovery ");
+        left_pending(&quorate(
+            &cluster,
+            BOB,
+            &format!("recovery sign {dir} --node-codes {codes} --yes"),
+        ));
         for node in 1..=3 {
             administer(&cluster, node, Some(name), &["deal", &dir, "--consent", &digits]);
             cluster.start_node(node);

@@ -3,7 +3,7 @@
 use super::{PLAINTEXT, assert_opens, file, quorate, runbook::order};
 use crate::keys::holders::{assert_has, ends};
 use quorate_recovery::Remains;
-use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, binary, eventually, exited, json, left_pending, ok, stderr};
 use quorate_types::{Format, Millis, Roster, RosterChain, Signed, SignedOrder};
 use std::{fs, process::Command};
 
@@ -12,6 +12,7 @@ const BOB: &str = "operator-2";
 const HOLDER: &str = "client";
 const USAGE: i32 = 2;
 const COOLS_OFF: i32 = 8;
+const PENDING: i32 = 9;
 const LOSING: &str = "--accept-lost-keys";
 const FRAGILE: &str = "--threshold 3 --acknowledge-fragile";
 
@@ -71,8 +72,8 @@ fn populate(cluster: &Cluster) -> [Vec<u8>; 3] {
     order(cluster, "cooling-off set 48h --key guarded");
     let waiting = file(cluster, "waiting.order");
     let grant = format!("key grant guarded --client client --days 99 --order-out {waiting}");
-    ok(&quorate(cluster, ALICE, &grant));
-    ok(&quorate(cluster, BOB, &format!("order sign {waiting} --yes")));
+    left_pending(&quorate(cluster, ALICE, &grant));
+    left_pending(&quorate(cluster, BOB, &format!("order sign {waiting} --yes")));
     ends(&quorate(cluster, BOB, &format!("order submit {waiting}")), COOLS_OFF);
     [("files", "--threshold 2"), ("payroll", FRAGILE), ("reused", FRAGILE)].map(|(key, shape)| {
         order(cluster, &format!("key create {key} --purpose decrypt --client client {shape}"));
@@ -109,7 +110,7 @@ fn assert_names_are_reserved(cluster: &Cluster) {
 /// Seals a roster without one reservation. The second signer refuses a copy that is dated tomorrow.
 fn free_name(cluster: &Cluster, key: &str) {
     let [roster, postdated] = ["next.roster", "postdated.roster"].map(|name| file(cluster, name));
-    ok(&quorate(
+    left_pending(&quorate(
         cluster,
         ALICE,
         &format!("cluster seal --free-name {key} --yes --roster-out {roster}"),
@@ -123,7 +124,7 @@ fn free_name(cluster: &Cluster, key: &str) {
     fs::write(&postdated, chain.to_text()).unwrap();
     let sign = |file: &str| quorate(cluster, BOB, &format!("cluster sign {file} --yes"));
     assert_has(&ends(&sign(&postdated), USAGE), "the roster is dated");
-    let shown = ends(&sign(&roster), 0);
+    let shown = ends(&sign(&roster), PENDING);
     assert!(shown.contains("1 name of a lost key") && shown.contains("dated"), "{shown}");
     ok(&quorate(cluster, BOB, &format!("cluster submit {roster}")));
     cluster.wait_until_serving();
@@ -146,9 +147,16 @@ pub(super) fn prepare(cluster: &mut Cluster, name: &str, disks: &[u16]) -> Strin
 /// Runs all steps from the plan on, and drops the cooling-off. Returns the first signer's review.
 fn recover(cluster: &mut Cluster, name: &str, codes: &str, options: &str, disks: &[u16]) -> String {
     let dir = file(cluster, name);
-    let plan =
-        ok(&quorate(cluster, ALICE, &format!("recovery plan {dir}.offers {options} --out {dir}")));
-    ok(&quorate(cluster, BOB, &format!("recovery sign {dir} --node-codes {codes} {LOSING} --yes")));
+    let plan = left_pending(&quorate(
+        cluster,
+        ALICE,
+        &format!("recovery plan {dir}.offers {options} --out {dir}"),
+    ));
+    left_pending(&quorate(
+        cluster,
+        BOB,
+        &format!("recovery sign {dir} --node-codes {codes} {LOSING} --yes"),
+    ));
     for node in 1..=3 {
         let step = ["deal", &dir, "--consent", &after(&plan, "\nrecovery ")];
         administer(cluster, node, disks.contains(&node).then_some(name), &step);
@@ -160,17 +168,19 @@ fn recover(cluster: &mut Cluster, name: &str, codes: &str, options: &str, disks:
     let review = stderr(&quorate(cluster, ALICE, &format!("recovery confirm {dir}")));
     let rule = review.split_once("--drop takes").map(|(_, rules)| after(rules, "  order "));
     let dropped = rule.map(|id| format!(" --drop {id}")).unwrap_or_default();
-    let confirm = |home| {
-        json(&quorate(
-            cluster,
-            home,
-            &format!("--output json recovery confirm {dir} --yes{dropped}"),
-        ))
+    let confirm = |home, code| {
+        let line = format!("--output json recovery confirm {dir} --yes{dropped}");
+        serde_json::from_str::<serde_json::Value>(&exited(&quorate(cluster, home, &line), code))
+            .unwrap()
     };
-    confirm(ALICE);
+    confirm(ALICE, PENDING);
     lose_an_order(&format!("{dir}/confirm/{ALICE}.qvol"));
-    assert_eq!(confirm(BOB)["proven"], serde_json::json!([]), "a part of a confirmation counts");
-    assert_eq!(confirm(ALICE)["unsigned"], serde_json::json!([]));
+    assert_eq!(
+        confirm(BOB, PENDING)["proven"],
+        serde_json::json!([]),
+        "a part of a confirmation counts"
+    );
+    assert_eq!(confirm(ALICE, 0)["unsigned"], serde_json::json!([]));
     cluster.wait_until_serving();
     review
 }

@@ -7,7 +7,7 @@ use super::{
     runbook::order,
 };
 use crate::keys::holders::copy;
-use quorate_tests::{Cluster, Defect, Tap, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, Defect, Tap, eventually, json, left_pending, ok, stderr};
 use std::{fs, process::Output};
 
 const ALICE: &str = "operator-1";
@@ -46,9 +46,15 @@ fn recover_despite_older_records(disks: &[u16]) {
         })
     });
     tap.set_defect(Defect::Outdated(""));
-    let digits =
-        after(&ok(&quorate(&cluster, LEADER, &format!("{plan} --out {dir}"))), "\nrecovery ");
-    ok(&quorate(&cluster, BOB, &format!("recovery sign {dir} --node-codes {codes} --yes")));
+    let digits = after(
+        &left_pending(&quorate(&cluster, LEADER, &format!("{plan} --out {dir}"))),
+        "\nrecovery ",
+    );
+    left_pending(&quorate(
+        &cluster,
+        BOB,
+        &format!("recovery sign {dir} --node-codes {codes} --yes"),
+    ));
     for node in 1..=3 {
         let old = disks.contains(&node).then_some("next");
         administer(&cluster, node, old, &["deal", &dir, "--consent", &digits]);
@@ -75,7 +81,7 @@ fn recover_despite_older_records(disks: &[u16]) {
         Some(review.to_owned())
     });
     let confirm = format!("{confirm} --yes");
-    ok(&quorate(&cluster, BOB, &confirm));
+    left_pending(&quorate(&cluster, BOB, &confirm));
     // The nodes' board comes first, since the first success leaves the others little to conceal.
     for method in ["Board/"].into_iter().chain(methods) {
         tap.set_defect(Defect::Outdated(method));
@@ -112,8 +118,8 @@ fn outdate(cluster: &Cluster) -> (Tap, [Vec<u8>; 3]) {
     }
 
     let roster = file(cluster, "next.roster");
-    ok(&quorate(cluster, ALICE, &format!("cluster seal --yes --roster-out {roster}")));
-    ok(&quorate(cluster, BOB, &format!("cluster sign {roster} --yes")));
+    left_pending(&quorate(cluster, ALICE, &format!("cluster seal --yes --roster-out {roster}")));
+    left_pending(&quorate(cluster, BOB, &format!("cluster sign {roster} --yes")));
     ok(&quorate(cluster, BOB, &format!("cluster submit {roster}")));
     cluster.wait_until_serving();
     order(cluster, "share reshare files --threshold 3 --acknowledge-fragile");

@@ -6,7 +6,7 @@ use super::{
     runbook::{order, snapshot},
 };
 use crate::keys::holders::{assert_has, copy};
-use quorate_tests::{Cluster, binary, json, ok, stderr};
+use quorate_tests::{Cluster, binary, json, left_pending, ok, stderr};
 use serde_json::json;
 use std::{
     fs,
@@ -68,14 +68,14 @@ fn old_sources_hide_the_rule_in_vain(cluster: &Cluster) {
         let mut prepare = administrator(cluster, "prepare", node, &format!("snapshot-{node}"));
         prepare.args(["--out", &format!("{offers}/{node}.qvol")]);
         prepare.args(["--provider", "Rented"].into_iter().filter(|_| node == 1));
-        digits(&prepare.output().unwrap(), "code ")
+        digits(&ok(&prepare.output().unwrap()), "code ")
     });
     let plan = format!("recovery plan {offers} --out {dir}");
     let sign = format!("recovery sign {dir} --node-codes {} --yes", codes.join(","));
     refuses(&quorate(cluster, ALICE, &plan), OTHER_PROVIDER);
-    let recovery = digits(&quorate(cluster, "operator-1.old", &plan), "recovery ");
+    let recovery = digits(&left_pending(&quorate(cluster, "operator-1.old", &plan)), "recovery ");
     refuses(&quorate(cluster, BOB, &sign), OTHER_PROVIDER);
-    ok(&quorate(cluster, "operator-2.old", &sign));
+    left_pending(&quorate(cluster, "operator-2.old", &sign));
     let mut deal = administrator(cluster, "deal", 2, "node-2");
     refuses(&deal.args([&dir, "--consent", &recovery]).output().unwrap(), OTHER_PROVIDER);
 }
@@ -90,7 +90,7 @@ fn old_committee_needs_consent(cluster: &Cluster) {
     refuses(&quorate(cluster, "before-the-move", &plan), "key moved: the owner's rule demands");
     let waived = quorate(cluster, "before-the-move", &format!("{plan} --danger-concentrated"));
     assert_has(
-        &ok(&waived),
+        &left_pending(&waived),
         "outside the owner's rule until you run `quorate share reshare`: moved",
     );
 }
@@ -103,8 +103,7 @@ fn administrator(cluster: &Cluster, step: &str, node: u16, disk: &str) -> Comman
 }
 
 /// Returns the 16 digits after a word at the start of a line.
-fn digits(output: &Output, word: &str) -> String {
-    let printed = ok(output) + &stderr(output);
+fn digits(printed: &str, word: &str) -> String {
     let found = printed.lines().filter_map(|line| line.strip_prefix(word)?.get(..16));
     let mut found = found.filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
     found.next().unwrap_or_else(|| panic!("no {word}in: {printed}")).to_owned()

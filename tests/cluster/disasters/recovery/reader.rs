@@ -25,6 +25,8 @@ pub(crate) struct Reader<'a> {
     /// What people have told each other.
     variables: BTreeMap<&'static str, String>,
     durations: Vec<(String, Duration)>,
+    /// Whether even the last confirmation leaves something undone.
+    pub(super) stays_unconfirmed: bool,
 }
 
 /// Somebody who types a line.
@@ -39,7 +41,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn new(cluster: &'a mut Cluster, route: &Route) -> Self {
         let roster = Home::open(cluster.home("client")).unwrap().cluster().roster().clone();
         let (steps, variables) = (route.steps().into(), BTreeMap::new());
-        Self { cluster, roster, steps, variables, durations: Vec::new() }
+        Self { cluster, roster, steps, variables, durations: Vec::new(), stays_unconfirmed: false }
     }
 
     /// Returns the value of `$NAME`.
@@ -121,9 +123,23 @@ impl<'a> Reader<'a> {
         let (command, begun) = (self.translate(command, party), Instant::now());
         let output = self.shell(party, &command).output().unwrap();
         let printed = format!("{}{}", stderr(&output), String::from_utf8_lossy(&output.stdout));
-        assert!(output.status.success(), "{}: {command}\n{printed}", party.home());
+        let code = if self.is_pending_after(&command) { 9 } else { 0 };
+        assert_eq!(output.status.code(), Some(code), "{}: {command}\n{printed}", party.home());
         self.durations.push((format!("{}: {command}", party.home()), begun.elapsed()));
         printed
+    }
+
+    /// Returns whether the command that was just taken from the steps leaves its effect to a later one.
+    fn is_pending_after(&self, command: &str) -> bool {
+        if command.contains("recovery confirm") {
+            let is_last = !self.steps.iter().any(|step| step.command.contains("recovery confirm"));
+            return !is_last || self.stays_unconfirmed;
+        }
+        let writes_plan = command.contains("recovery plan") && command.contains("--out ");
+        writes_plan
+            || ["recovery sign", "order sign", "--order-out"]
+                .iter()
+                .any(|part| command.contains(part))
     }
 
     fn shell(&self, party: &Party, command: &str) -> Command {

@@ -2,7 +2,7 @@
 
 use super::{quorate, runbook::order};
 use crate::keys::holders::assert_has;
-use quorate_tests::{Cluster, eventually, ok};
+use quorate_tests::{Cluster, eventually, left_waiting, ok};
 use std::fs;
 
 /// Creates the key `vault` with an approval rule, a cooling-off, and a freeze. Returns the freeze.
@@ -12,7 +12,7 @@ pub(super) fn restrict(cluster: &Cluster) -> String {
     order(cluster, "key require-approval vault --approver operator-2");
     order(cluster, "cooling-off set 48h --key vault");
     // The key's cooling-off holds this back, so the rule before it stays in force.
-    order(cluster, "key require-approval vault --none");
+    left_waiting(&super::runbook::submit(cluster, "key require-approval vault --none"));
     let frozen = run(cluster, "--output json freeze key vault --reason burglary");
     let frozen: serde_json::Value = serde_json::from_str(&frozen).unwrap();
     let freeze = frozen["order"].as_str().unwrap();

@@ -11,7 +11,7 @@ use crate::{
     keys::holders::{assert_has, copy, ends},
     membership::founding::GUIDED_RECOVERIES,
 };
-use quorate_tests::{Cluster, ok, stderr};
+use quorate_tests::{Cluster, left_pending, ok, stderr};
 use rustix::process::{Signal, kill_process};
 use std::{
     collections::BTreeSet,
@@ -53,8 +53,8 @@ fn one_lost_disk_needs_no_recovery() {
 
     let (card, roster) = (cluster.new_node(3, "node-3b"), file(&cluster, "next.roster"));
     let replace = format!("cluster replace 3 --node-file {} --roster-out {roster}", card.display());
-    ok(&quorate(&cluster, ALICE, &replace));
-    ok(&quorate(&cluster, BOB, &format!("cluster sign {roster} --yes")));
+    left_pending(&quorate(&cluster, ALICE, &replace));
+    left_pending(&quorate(&cluster, BOB, &format!("cluster sign {roster} --yes")));
     ok(&quorate(&cluster, ALICE, &format!("cluster submit {roster}")));
     cluster.give_roster("node-3b");
     cluster.start_node_in(3, "node-3b");
@@ -161,6 +161,7 @@ fn hot_snapshots_bring_back_no_revoked_client() {
 
     let mut reader = Reader::new(&mut cluster, &RESCUE);
     // Bob has submitted the revocation. Alice's copy has only her own signature.
+    reader.stays_unconfirmed = true;
     let plan = reader.stop_after("recovery plan offers");
     assert_has(&plan, "you signed this withdrawal");
     assert!(!plan.contains("the nodes lack it"), "{plan}");
@@ -319,11 +320,16 @@ fn cluster_with_data() -> (Cluster, Vec<u8>) {
 
 /// Has alice write orders, and bob sign and submit them.
 pub(super) fn order(cluster: &Cluster, command: &str) {
+    ok(&submit(cluster, command));
+}
+
+/// Does [`order`], and returns the result of the submission.
+pub(super) fn submit(cluster: &Cluster, command: &str) -> std::process::Output {
     let folder = tempfile::tempdir().unwrap();
     let orders = folder.path().join("orders").display().to_string();
-    ok(&quorate(cluster, ALICE, &format!("{command} --order-out {orders}")));
-    ok(&quorate(cluster, BOB, &format!("order sign {orders} --yes")));
-    ok(&quorate(cluster, BOB, &format!("order submit {orders}")));
+    left_pending(&quorate(cluster, ALICE, &format!("{command} --order-out {orders}")));
+    left_pending(&quorate(cluster, BOB, &format!("order sign {orders} --yes")));
+    quorate(cluster, BOB, &format!("order submit {orders}"))
 }
 
 /// Adds the client `leaver`, which can use `files`.

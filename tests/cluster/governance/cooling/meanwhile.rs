@@ -1,7 +1,7 @@
 //! A decision is carried out whole or is a finding, whatever happens before and after it.
 
 use super::{announced, carol, until_stage};
-use quorate_tests::{Cluster, eventually, ok, stderr};
+use quorate_tests::{Cluster, eventually, left_pending, ok, stderr};
 use serde_json::{Value, json};
 use std::{process::Output, time::Duration};
 
@@ -44,7 +44,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
     let cluster = &Cluster::of(4).threshold(2).operators(3).clocks().start();
     ok(&order(cluster, &format!("mandate give old/ --client client --quota 9 {PLACE}")));
     // No key has to move, and a mandate's successor is not written to files.
-    let line = format!("--strict share drain 3 --to 4 --order-out {}", cluster.home("d").display());
+    let line = format!("share drain 3 --to 4 --order-out {}", cluster.home("d").display());
     assert_eq!(run(cluster, "operator-1", &line).status.code(), Some(9));
     ok(&order(cluster, "mandate end old/"));
     for key in ["k", "early"] {
@@ -61,7 +61,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
     ok(&order(cluster, "cooling-off set 3s"));
 
     let drain = run(cluster, "operator-1", "share drain 3 --to 4 --acknowledge-fragile");
-    let approved = approve(cluster, "operator-2", &ok(&drain));
+    let approved = approve(cluster, "operator-2", &left_pending(&drain));
     assert_eq!(approved.status.code(), Some(8), "{}", stderr(&approved));
     for (key, version) in [("k", 1), ("k", 2), ("k", 3), ("early", 1), ("shop/a", 1)] {
         eventually("the version has moved", || is_drained(cluster, key, version));
@@ -80,7 +80,9 @@ fn drain_is_whole_and_nothing_undoes_it() {
     assert!(refused.contains("drained"), "{refused}");
     let again = "mandate give shop/ --client client --quota 9 --committee 1,2,4";
     assert!(advice(cluster, "mandates")[0].contains(again));
-    ok(&approve(cluster, "operator-2", &stderr(&drain)));
+    // The mandate waits, unless its three seconds pass before the command reads its stage.
+    let approved = approve(cluster, "operator-2", &stderr(&drain));
+    assert!(matches!(approved.status.code(), Some(8 | 0)), "{}", stderr(&approved));
     eventually("the mandate follows", || {
         run(cluster, "client", "key rotate shop/a").status.success()
     });
@@ -90,7 +92,7 @@ fn drain_is_whole_and_nothing_undoes_it() {
     // The move of a single version leaves the schedule as it is, so nodes must hold that back.
     let line = "share reshare early --version 1 --threshold 3 --acknowledge-fragile --yes";
     let proposed = run(cluster, "operator-1", line);
-    let approved = approve(cluster, "operator-2", &ok(&proposed));
+    let approved = approve(cluster, "operator-2", &left_pending(&proposed));
     ok(&approved);
     for read in [proposed, approved].iter().map(stderr) {
         assert!(read.contains("the schedule of versions of early pauses"), "{read}");
@@ -113,9 +115,9 @@ fn key_made_during_a_drain_is_a_finding() {
     ok(&order(cluster, &format!("key create k --purpose decrypt --client client {PLACE}")));
     let line = "share drain 3 --to 4 --acknowledge-fragile";
     let give = format!("mandate give shop/ --client client --quota 9 {PLACE}");
-    let mandate = ok(&run(cluster, "operator-1", &give));
+    let mandate = left_pending(&run(cluster, "operator-1", &give));
     let drain = run(cluster, "operator-1", line);
-    let (proposed, told) = (ok(&drain), stderr(&drain));
+    let (proposed, told) = (left_pending(&drain), stderr(&drain));
     assert!(told.contains("is proposed, and would place new keys on node 3"), "{told}");
     ok(&order(cluster, &format!("key create late --purpose decrypt --client client {PLACE}")));
     ok(&approve(cluster, "operator-2", &proposed));
@@ -147,7 +149,7 @@ fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     let sealed = cluster.encrypt("shop/new", b"secret");
     until_stage(cluster, &roster, "due");
     // Without a coordinator, nobody submits the grant before the roster.
-    let proposed = ok(&run(cluster, "operator-1", "key grant k --client client"));
+    let proposed = left_pending(&run(cluster, "operator-1", "key grant k --client client"));
     cluster.stop_coordinator();
     let (_, id) = proposed.rsplit_once("quorate order approve ").unwrap();
     let line = format!("--direct order approve {} --yes", id.split_whitespace().next().unwrap());
@@ -167,7 +169,8 @@ fn removal_keeps_holders_acts_and_reports_dropped_orders() {
     cluster.kill(3);
     let mend = advice(cluster, "dropped").pop().unwrap();
     let again = mend.split(';').next().unwrap().strip_prefix("quorate ").unwrap();
-    let approved = approve(cluster, "operator-3", &ok(&run(cluster, "operator-1", again)));
+    let approved =
+        approve(cluster, "operator-3", &left_pending(&run(cluster, "operator-1", again)));
     assert_eq!(approved.status.code(), Some(8), "{}", stderr(&approved));
     let sealed = cluster.encrypt("k", b"granted");
     eventually("the grant acts", || cluster.decrypt(&sealed).status.success());
@@ -181,7 +184,7 @@ fn removal_keeps_holders_acts_and_reports_dropped_orders() {
 fn overwritten_grant_is_a_finding(cluster: &mut Cluster) {
     let give = |cluster: &Cluster, user: &str| {
         let line = format!("--direct key grant k --client client --claim user={user}");
-        let proposed = ok(&run(cluster, "operator-1", &line));
+        let proposed = left_pending(&run(cluster, "operator-1", &line));
         let (_, id) = proposed.rsplit_once("quorate order approve ").unwrap();
         let id = id.split_whitespace().next().unwrap().to_owned();
         let approved = run(cluster, "operator-3", &format!("--direct order approve {id} --yes"));

@@ -6,7 +6,9 @@ use quorate_client::{
     operator::{Current, Via},
 };
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, Defect, Tap, eventually, json, ok, stderr};
+use quorate_tests::{
+    Cluster, Defect, Tap, eventually, json, left_pending, left_pending_json, ok, stderr,
+};
 use quorate_types::{
     Action, GroupName, KeyName, Revised,
     authority::{Lineage, lineage::prefix},
@@ -33,7 +35,7 @@ fn veto_that_cannot_be_checked_is_no_success() {
             assert_eq!((&report["done"], &report["holders"]), (&json!(false), &json!([1, 2, 3])));
         }
     }
-    assert_eq!(carol(&cluster, &["--strict", "order", "veto", "--end"]).status.code(), Some(4));
+    assert_eq!(carol(&cluster, &["order", "veto", "--end"]).status.code(), Some(4));
     until_stage(&cluster, &grant, "vetoed");
 
     tap.set_defect(Defect::None);
@@ -45,13 +47,13 @@ fn veto_that_cannot_be_checked_is_no_success() {
 fn late_veto_says_so_in_an_outage() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     ok(&order(&cluster, &["key", "create", "k", "--purpose=decrypt", "--client=client"]));
-    let proposed = json(&carol(&cluster, &["cooling-off", "set", "1h"]));
+    let proposed = left_pending_json(&carol(&cluster, &["cooling-off", "set", "1h"]));
     let rule = proposed["order"].as_str().unwrap();
     ok(&cluster.operator(&["order", "approve", rule, "--yes"]));
     cluster.kill(3);
 
     let late = carol(&cluster, &["order", "veto", rule]);
-    assert_eq!(late.status.code(), Some(4), "{}", stderr(&late));
+    assert_eq!(late.status.code(), Some(1), "{}", stderr(&late));
     assert!(stderr(&late).contains("too late"), "{}", stderr(&late));
 }
 
@@ -195,7 +197,7 @@ fn vetoed_join_at_one_node_stays_out_of_the_next_order() {
     ok(&carol(&cluster, &["order", "veto", "--end"]));
     // The new node still has the member, so her removal is no typing error.
     let file = cluster.home("removal.order").display().to_string();
-    ok(&cluster.operator(&["group", "remove", "web", "ann", "--order-out", &file]));
+    left_pending(&cluster.operator(&["group", "remove", "web", "ann", "--order-out", &file]));
 
     ok(&order(&cluster, &["group", "remove", "web", "client"]));
     assert!(!members(&cluster).contains("ann"), "{}", members(&cluster));
@@ -214,8 +216,8 @@ fn repeated_join() -> (Cluster, String) {
     // The only node that answers has applied the join, and cannot tell that the veto covered it.
     (1..=3).for_each(|node| cluster.kill(node));
     let file = cluster.home("removal.order").display().to_string();
-    ok(&cluster.operator(&["group", "remove", "web", "client", "--order-out", &file]));
-    ok(&cluster.quorate("operator-2", &["order", "sign", &file, "--yes"], b""));
+    left_pending(&cluster.operator(&["group", "remove", "web", "client", "--order-out", &file]));
+    left_pending(&cluster.quorate("operator-2", &["order", "sign", &file, "--yes"], b""));
     assert_eq!(cluster.operator(&["order", "submit", &file]).status.code(), Some(4));
     (1..=3).for_each(|node| cluster.start_node(node));
     cluster.wait_until_serving();
@@ -232,7 +234,7 @@ fn repeated_join_is_no_base_and_its_short_id_vetoes_it() {
 
     let removal = current(&cluster).forks[0].hash().to_string();
     let late = carol(&cluster, &["order", "veto", &removal[..8]]);
-    assert_eq!(late.status.code(), Some(2), "{}", stderr(&late));
+    assert_eq!(late.status.code(), Some(1), "{}", stderr(&late));
     let waiting = json(&carol(&cluster, &["order", "waiting"]));
     let vetoes = waiting["vetoes"].as_array().unwrap();
     assert!(vetoes.iter().any(|veto| veto["order"] == removal), "{waiting}");

@@ -6,6 +6,7 @@ use quorate_rpc::{
     DialOptions, Dialer,
     v1::{GetRosterRequest, keys_client::KeysClient},
 };
+use quorate_tests::left_pending_json;
 
 const RULE: &str = "[rules]\nrefresh_every = \"30d\"\n";
 
@@ -108,7 +109,8 @@ fn signers_and_doctor_learn_of_earlier_clients() {
     assert!(planned.contains("WARNING  the refresh rule locks out"), "{planned}");
     let proposed = run(cluster, "operator-1", "--output json apply FILE --yes");
     assert_names_earlier_clients(&stderr(&proposed));
-    let approval = format!("order approve {} --yes", json(&proposed)["order"].as_str().unwrap());
+    let approval =
+        format!("order approve {} --yes", left_pending_json(&proposed)["order"].as_str().unwrap());
     assert_names_earlier_clients(&stderr(&run(cluster, "operator-2", &approval)));
 
     let locked_out = || finding(cluster, "the rule locks out");

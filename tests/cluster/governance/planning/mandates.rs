@@ -19,7 +19,7 @@ fn apply_gives_no_mandate_back() {
     // The veto of b's mandate follows the submission of c's.
     write(cluster, &held_by("c"));
     let unwanted = ask(cluster, "plan FILE")["unwanted"][0].take();
-    let proposed = ask(cluster, "apply FILE --yes");
+    let proposed = propose(cluster, "apply FILE --yes");
     let mut all = proposed["diagnostics"].as_array().unwrap().iter();
     let found = all.find(|found| found["code"] == "veto_postponed").unwrap();
     assert_eq!(found["fields"]["order"], unwanted);
@@ -34,7 +34,7 @@ fn apply_gives_no_mandate_back() {
 
     // The end of a mandate needs no veto.
     write(cluster, &format!("{head}quota = 0\n"));
-    assert_eq!(ask(cluster, "apply FILE --yes")["stage"], "open");
+    assert_eq!(propose(cluster, "apply FILE --yes")["stage"], "open");
     assert_barred();
     ok(&run(cluster, "operator-2", "apply FILE --yes"));
     assert_no_drift(cluster);

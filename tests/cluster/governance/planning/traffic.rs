@@ -57,7 +57,7 @@ async fn plan_and_review_show_the_requests_that_a_typo_would_refuse() {
     write(&cluster, &text(head, "biling", "\"shop\""));
     let typo = json!([["crm", REQUESTS, REQUESTS, ["ids"]]]);
     assert_eq!(counts(&replayed(&cluster, "plan FILE")), typo);
-    let id = ask(&cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
+    let id = propose(&cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
     assert_eq!(counts(&replayed(&cluster, &format!("order pending {id}"))), typo);
 
     // An unread log is named, and holds up no signature.

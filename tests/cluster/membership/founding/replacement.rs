@@ -16,6 +16,7 @@ use std::{fs, process::Command};
 const CAROL: &str = "operator-3";
 const USAGE: i32 = 2;
 const WAITING: i32 = 8;
+const PENDING: i32 = 9;
 const MISCONFIGURED: i32 = 78;
 
 #[test]
@@ -47,8 +48,8 @@ fn replacement_survives_a_stop_at_every_step() {
     let line = format!("{line} --yes");
     let mut alice = start(cluster, ALICE, &line);
     alice.answer(&code);
-    ends(alice, 0, "signed by 1 of 2");
-    ends(start(cluster, ALICE, &line), 0, "quorate cluster replace 3 --code CODE");
+    ends(alice, PENDING, "signed by 1 of 2");
+    ends(start(cluster, ALICE, &line), PENDING, "quorate cluster replace 3 --code CODE");
 
     cluster.kill(3);
     cluster.start_node_in(3, "new-3");
@@ -86,7 +87,7 @@ fn doctor_has_one_way_through_a_replacement() {
     };
     let mut alice = start(cluster, ALICE, "cluster replace 3 --invite --yes");
     let code = meet(cluster, &mut alice, 3);
-    ends(alice, 0, "signed by 1 of 2");
+    ends(alice, PENDING, "signed by 1 of 2");
     cluster.kill(3);
     let signing = "cluster renew node-3 --code";
     advises(cluster, &format!("for it: quorate {signing}"), &["cluster replace", "order approve"]);
@@ -124,7 +125,7 @@ fn two_lost_nodes_are_replaced_under_a_cooling_off() {
         let line = format!("cluster replace {node} --yes");
         let mut alice = start(cluster, ALICE, &format!("{line} --invite {site}"));
         let code = meet(cluster, &mut alice, node);
-        ends(alice, 0, "signed by 1 of 2");
+        ends(alice, PENDING, "signed by 1 of 2");
         let mut last = start(cluster, BOB, &format!("{line} --code {code}")).finish();
         eventually("the wait is over", || {
             if last.0 == WAITING {
@@ -154,7 +155,7 @@ fn replacement_can_give_up_a_lost_key() {
     ends(start(cluster, ALICE, &format!("{line} --invite")), USAGE, "--accept-lost-keys");
     let mut alice = start(cluster, ALICE, &format!("{line} --invite --accept-lost-keys"));
     let signing = format!("{line} --code {}", meet(cluster, &mut alice, 4));
-    ends(alice, 0, "signed by 1 of 2");
+    ends(alice, PENDING, "signed by 1 of 2");
     ends(start(cluster, BOB, &signing), USAGE, "--accept-lost-keys");
     ends(start(cluster, BOB, &format!("{signing} --accept-lost-keys")), 1, "CANNOT FOLLOW: lost");
     for deletion in ["key schedule-deletion lost", "key schedule-deletion partly --version 1"] {
@@ -183,7 +184,7 @@ fn only_a_guided_replacement_asks_for_a_code() {
     let card = cluster.new_node(3, "other").display().to_string();
     ends(
         start(cluster, ALICE, &format!("cluster replace 3 --node-file {card}")),
-        0,
+        PENDING,
         "order approve",
     );
     for line in ["order pending", "doctor"] {
@@ -193,7 +194,7 @@ fn only_a_guided_replacement_asks_for_a_code() {
     // There is no key whose move could be signed.
     let mut alice = start(cluster, ALICE, "cluster replace 3 --invite --anew --yes");
     meet(cluster, &mut alice, 3);
-    ends(alice, 0, "signed by 1 of 2");
+    ends(alice, PENDING, "signed by 1 of 2");
     ends(start(cluster, BOB, "order pending"), 0, "quorate cluster renew node-3 --code CODE");
 }
 

@@ -48,7 +48,8 @@ fn roster_and_next_identity_never_part() {
     ok(&order(&cluster, "cooling-off set 2s"));
     let fresh = |cluster: &Cluster| administer(cluster, 1, "renew --fresh");
     let propose = |cluster: &Cluster, (card, code): (String, String)| {
-        let proposed = report(cluster, ALICE, &format!("cluster renew 1 {card} {code} --yes"));
+        let proposed =
+            super::proposal(cluster, ALICE, &format!("cluster renew 1 {card} {code} --yes"));
         (proposed["order"].as_str().unwrap().to_owned(), format!("cluster renew 1 {code} --yes"))
     };
     let (id, _) = propose(&cluster, prepare(&cluster, 1));

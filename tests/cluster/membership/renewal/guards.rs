@@ -10,7 +10,7 @@ use quorate_rpc::{
     DialOptions, Dialer,
     v1::{PutRosterRequest, orders_client::OrdersClient},
 };
-use quorate_tests::{Cluster, Defect, Tap, eventually, ok, stderr};
+use quorate_tests::{Cluster, Defect, Tap, eventually, left_pending, ok, stderr};
 use quorate_types::Format;
 use serde_json::json;
 
@@ -47,14 +47,14 @@ fn submitter_checks_again_after_the_wait() {
     ends(&run(&cluster, ALICE, &resume), REFUSED, "node-4 has frozen k, which could not move");
     assert!(!cluster.home("node-1/former").exists());
     let file = cluster.home("absent.order").display().to_string();
-    ok(&run(
+    left_pending(&run(
         &cluster,
         ALICE,
         &format!("share refresh k --allow-absent 1 --yes --order-out {file}"),
     ));
-    ok(&run(&cluster, BOB, &format!("order sign {file} --yes")));
+    left_pending(&run(&cluster, BOB, &format!("order sign {file} --yes")));
     ok(&run(&cluster, BOB, &format!("order submit {file}")));
-    ok(&run(&cluster, ALICE, "mandate give shop/ --client client --quota 9"));
+    left_pending(&run(&cluster, ALICE, "mandate give shop/ --client client --quota 9"));
     let warned = stderr(&renew(&cluster));
     has(&warned, "node-4 has frozen k, and so loses its share");
     has(&warned, "is not in force yet, and will begin paused");
@@ -90,7 +90,7 @@ fn half_an_inbox_is_an_outage() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let (card, code) = prepare(&cluster, 1);
     let line = format!("cluster renew 1 {card} {code} --yes");
-    ok(&run(&cluster, ALICE, &line));
+    left_pending(&run(&cluster, ALICE, &line));
     let tap = Tap::before(&cluster, &[BOB]);
     tap.set_defect(Defect::NoPostings);
     ends(&run(&cluster, BOB, &line), FAILED, "too few nodes show their proposals");
@@ -100,8 +100,8 @@ fn half_an_inbox_is_an_outage() {
 
 fn appoint(cluster: &Cluster, key: &str, file: &str) {
     let file = cluster.home(file).display().to_string();
-    ok(&run(cluster, ALICE, &format!("canary appoint 1 ada={key} --out {file}")));
-    ok(&run(cluster, BOB, &format!("canary approve {file} --yes")));
+    left_pending(&run(cluster, ALICE, &format!("canary appoint 1 ada={key} --out {file}")));
+    left_pending(&run(cluster, BOB, &format!("canary approve {file} --yes")));
     ok(&run(cluster, BOB, &format!("canary submit {file}")));
     ok(&run(cluster, "ada", "canary sign 1 --yes"));
 }
@@ -110,7 +110,7 @@ fn appoint(cluster: &Cluster, key: &str, file: &str) {
 fn cooled_off(cluster: &Cluster) -> String {
     ok(&order(cluster, "cooling-off set 5s"));
     let (card, code) = prepare(cluster, 1);
-    ok(&run(cluster, ALICE, &format!("cluster renew 1 {card} {code} --yes")));
+    left_pending(&run(cluster, ALICE, &format!("cluster renew 1 {card} {code} --yes")));
     ends(&run(cluster, BOB, &format!("cluster renew 1 {code} --yes")), WAITING, "order veto");
     eventually("the cooling-off ends", || has_cooled_off(cluster));
     report(cluster, ALICE, "order waiting")["orders"][0]["order"].as_str().unwrap().to_owned()

@@ -1,7 +1,7 @@
 //! Mandates that wait or are proposed while a node is renewed or drained.
 
 use super::{ALICE, BOB, CAROL, WAITING, ends, has, has_cooled_off, order, prepare, report, run};
-use quorate_tests::{Cluster, eventually, ok, stderr};
+use quorate_tests::{Cluster, eventually, left_pending, left_waiting, ok, stderr};
 use std::process::Output;
 
 fn give(prefix: &str, quota: u32) -> String {
@@ -9,7 +9,7 @@ fn give(prefix: &str, quota: u32) -> String {
 }
 
 fn id(cluster: &Cluster, line: &str) -> String {
-    report(cluster, ALICE, line)["order"].as_str().unwrap().to_owned()
+    super::proposal(cluster, ALICE, line)["order"].as_str().unwrap().to_owned()
 }
 
 fn approve(cluster: &Cluster, id: &str) -> Output {
@@ -18,7 +18,7 @@ fn approve(cluster: &Cluster, id: &str) -> Output {
 
 /// Has Bob approve all that a command has proposed, and returns what he has read.
 fn approve_all(cluster: &Cluster, proposed: &Output) -> String {
-    let told = format!("{}{}", stderr(proposed), ok(proposed));
+    let told = format!("{}{}", stderr(proposed), left_pending(proposed));
     let ids = told.split("order approve ").skip(1).map(|rest| &rest[..16]);
     ids.map(|id| stderr(&approve(cluster, id))).collect()
 }
@@ -50,12 +50,16 @@ fn coming_mandates_follow_a_renewal_and_skip_nothing() {
     ok(&order(cluster, "cooling-off set 12s"));
     let [late, vetoed] = ["late/", "vetoed/"].map(|prefix| id(cluster, &give(prefix, 9)));
     let (card, code) = prepare(cluster, 3);
-    ok(&run(cluster, ALICE, &format!("cluster renew 3 {card} {code} --accept-no-spare --yes")));
+    left_pending(&run(
+        cluster,
+        ALICE,
+        &format!("cluster renew 3 {card} {code} --accept-no-spare --yes"),
+    ));
     ends(&run(cluster, BOB, &format!("cluster renew 3 {code} --yes")), WAITING, "order veto");
     eventually("the cooling-off ends", || has_cooled_off(cluster));
 
-    ok(&order(cluster, &give("shop/", 9)));
-    ok(&run(cluster, ALICE, "cluster renew --yes"));
+    left_waiting(&order(cluster, &give("shop/", 9)));
+    left_pending(&run(cluster, ALICE, "cluster renew --yes"));
     assert_eq!(report(cluster, BOB, "cluster renew --yes")["stage"], "closed");
     eventually("the higher quota works", || gets(cluster, "shop/b"));
 
@@ -77,7 +81,7 @@ fn drain_pauses_no_mandate_without_a_warning() {
     assert!(creates(cluster, "shop/a"));
     ok(&order(cluster, "cooling-off set 1h"));
     let wider = id(cluster, &give("shop/", 9));
-    ok(&approve(cluster, &wider));
+    left_waiting(&approve(cluster, &wider));
 
     let drain = run(cluster, ALICE, "share drain 4");
     let told = stderr(&drain) + &approve_all(cluster, &drain);

@@ -4,7 +4,7 @@ use super::{ALICE, REFUSED, administer, ends, has, prepare, prepare_by, report, 
 use crate::governance::operators::forge;
 use quorate_client::Home;
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, eventually, ok};
+use quorate_tests::{Cluster, eventually, left_pending, ok};
 use quorate_types::{Action, Committee, seating::MAX_MOVED_HOLDERS};
 use serde_json::Value;
 use std::{process::Output, time::Duration};
@@ -57,7 +57,11 @@ fn finding(cluster: &Cluster) -> Value {
 /// Refreshes the key with the seating that many renewals of node 1 would have left.
 fn add_holders(cluster: &Cluster, total: usize) {
     let file = cluster.home(&format!("{total}.order"));
-    ok(&run(cluster, ALICE, &format!("share refresh vault --order-out {}", file.display())));
+    left_pending(&run(
+        cluster,
+        ALICE,
+        &format!("share refresh vault --order-out {}", file.display()),
+    ));
     let operator = Home::open(cluster.home(ALICE)).unwrap().identity(None).unwrap();
     forge(cluster, &file, &operator, |order| {
         let Action::Reshare(to) = &mut order.action else { panic!("no move") };

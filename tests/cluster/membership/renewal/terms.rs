@@ -3,7 +3,7 @@
 use super::{ALICE, FAILED, NO_QUORUM, ends, has, prepare, report, run};
 use crate::{governance::operators::forge, keys::holders::copy};
 use quorate_client::{Home, Operator, operator::Via};
-use quorate_tests::{Cluster, Defect, Tap, ok, stderr};
+use quorate_tests::{Cluster, Defect, Tap, left_pending, ok, stderr};
 use quorate_types::{Action, Order, sequel};
 use std::process::Output;
 
@@ -152,7 +152,7 @@ fn renew(cluster: &Cluster) -> Output {
 /// Submits the order of a command, after a change that an earlier release might have made.
 fn submit(cluster: &Cluster, line: &str, change: impl FnOnce(&mut Order)) -> Output {
     let file = cluster.home(&format!("{}.order", rand::random::<u64>()));
-    ok(&run(cluster, ALICE, &format!("{line} --order-out {}", file.display())));
+    left_pending(&run(cluster, ALICE, &format!("{line} --order-out {}", file.display())));
     forge(
         cluster,
         &file,
