@@ -197,7 +197,8 @@ def test_unclear_managers_stop_the_start(cluster: Cluster, flags: str) -> None:
 def test_refused_creation_leaves_no_key(api: Api, prefix: str) -> None:
     call, key = Caller(api), f"{prefix}refused"
     for fields, text in [
-        ({"purpose": ""}, "purpose must be"),
+        ({"purpose": ""}, "choose `wrap`"),
+        ({"purpose": "encrypt"}, "purpose must be"),
         ({"purpose": "wrap", "algorithm": "ed25519"}, "only for the purpose sign"),
         ({"algorithm": "rsa-2048"}, "no RSA key"),
         ({"allow_digests": True}, "ECDSA"),

@@ -228,7 +228,7 @@ def test_child_shares_no_cached_data_key(client: Client) -> None:
 @pytest.mark.usefixtures("mandate")
 def test_holder_manages_single_versions(client: Client) -> None:
     holder, name = client.mandated(), "app/tenant"
-    old = holder.create(name).encrypt(b"old")
+    old = holder.create(name, "decrypt").encrypt(b"old")
     assert [holder.rotate(name, from_version=1).version for _ in range(2)] == [2, 2]
     holder.disable(name, version=1)
     with pytest.raises(RefusedError, match="disabled"):

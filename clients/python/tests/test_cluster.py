@@ -648,18 +648,18 @@ def test_holder_makes_and_manages_keys_alone(
 ) -> None:
     holder, readers = client.mandated(), Grantee("readers")
     with pytest.raises(NoMandateError):
-        holder.create("shop/a")
+        holder.create("shop/a", "decrypt")
     cluster.operator("group", "add", "readers", "client")
     cluster.operator("mandate", "give", "shop/", "--client=client", "--quota=2", "--grant-within=readers")
     with ThreadPoolExecutor(2) as pool:
-        rivals = [pool.submit(holder.create, "shop/a") for _ in range(2)]
+        rivals = [pool.submit(holder.create, "shop/a", "decrypt") for _ in range(2)]
     assert {type(rival.exception()) for rival in rivals} == {type(None), KeyExistsError}
     sealed = client.encrypt("shop/a", b"secret")
     assert client.decrypt(sealed) == cluster.rust("decrypt", stdin=sealed) == b"secret"
     cluster.rust("key", "create", "shop/b", "--purpose", "sign")
     client.verify("shop/b", b"hello", client.sign("shop/b", b"hello"))
     with pytest.raises(QuotaError):
-        holder.create("shop/c")
+        holder.create("shop/c", "decrypt")
     with pytest.raises(NoMandatedKeyError):
         holder.rotate("shop/c")
     assert holder.rotate("shop/a").version == client.key("shop/a").version == 2
@@ -926,7 +926,7 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
             assert issuer.wait(60) == 0
             assert cluster.until(lambda: pod.decrypt(sealed)) == b"hello"
             cluster.operator("mandate", "give", "pods/", "--group=pods", "--quota=1", "--threshold=3")
-            pod.mandated().create("pods/a")
+            pod.mandated().create("pods/a", "decrypt")
             assert pod.decrypt(pod.encrypt("pods/a", b"own")) == b"own"
     finally:
         issuer.kill()

@@ -297,7 +297,7 @@ def test_tasks_and_threads_get_their_own_results(cluster: RealCluster) -> None:
             made = await client.data_key("vault")
             assert await client.unwrap_data_key(made.wrapped) == made.plaintext
             with pytest.raises(NoMandateError):
-                await client.mandated().create("nobodys/key")
+                await client.mandated().create("nobodys/key", "wrap")
 
     with ThreadPoolExecutor(3) as pool:
         for running in [pool.submit(asyncio.run, round_trips()) for _ in range(3)]:

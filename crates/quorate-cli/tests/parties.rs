@@ -192,8 +192,8 @@ fn only_valid_roster_signatures_are_counted() {
 #[test]
 fn init_suggests_commands_that_enough_operators_sign() {
     for (operators, commands) in [
-        ("1", "operator-1 key create demo\n"),
-        ("3", "operator-1 key create demo\n"),
+        ("1", "operator-1 key create demo --purpose wrap --client client\n"),
+        ("3", "operator-1 key create demo --purpose wrap --client client\n"),
         ("3", "operator-2 order approve ID\n"),
         ("5", "operator-3 order approve ID\n"),
     ] {

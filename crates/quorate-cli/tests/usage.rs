@@ -97,7 +97,15 @@ fn every_command_parses() {
     quorate_cli::args::Cli::command().debug_assert();
     for args in [
         &["audit", "tail", "3"][..],
-        &["key", "create", "a", "--committee", "1,2,3", "--threshold", "2"],
+        &[
+            "key",
+            "create",
+            "a",
+            "--purpose=wrap",
+            "--no-client",
+            "--committee=1,2,3",
+            "--threshold=2",
+        ],
         &["cluster", "status"],
         &["client", "list"],
         &["bench", "--key", "a"],
@@ -126,8 +134,8 @@ fn every_command_parses() {
         &["key", "schedule-rotation", "a", "--every", "90d", "--from", "30d", "--days", "3660"],
         &["key", "schedule-rotation", "a", "--end"],
         &["bench", "sign", "--key", "a"],
-        &["key", "create", "a", "--purpose", "derive"],
-        &["key", "create", "a", "--suite", "frost-ed25519"],
+        &["key", "create", "a", "--purpose", "derive", "--client", "b"],
+        &["key", "create", "a", "--suite", "frost-ed25519", "--no-client"],
     ] {
         let out = quorate(&[args, &["--home", "/nonexistent"]].concat());
         assert_eq!(out.status.code(), Some(1), "{args:?}: {}", text(&out.stderr));

@@ -162,7 +162,9 @@ fn twenty_keys(clients: &str) -> String {
         quota = 5
     "#;
     let keys: String = keys.collect();
-    format!("[defaults]\nthreshold = 3\nallow_absent = 1\n{clients}{keys}{rest}")
+    format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 3\nallow_absent = 1\n{clients}{keys}{rest}"
+    )
 }
 
 #[test]
@@ -207,7 +209,7 @@ fn twenty_keys_take_one_apply_and_approval() {
     assert!(!fs::read_to_string(file(cluster)).unwrap().contains("app/own"));
 
     // A file with one new key leaves 20 keys, 11 clients, the group and the mandate as they are.
-    ok(&apply(cluster, "[keys.late]\nthreshold = 3\nallow_absent = 1\n"));
+    ok(&apply(cluster, "[keys.late]\npurpose = \"decrypt\"\nthreshold = 3\nallow_absent = 1\n"));
     assert_eq!(ask(cluster, "plan FILE --check")["left_alone"].as_array().unwrap().len(), 33);
     assert!(opens(cluster, "c1", &k1) && opens(cluster, "c9", &seal(cluster, "app/own")));
     write(cluster, &text);

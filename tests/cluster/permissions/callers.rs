@@ -754,7 +754,17 @@ fn a_stranger_imports_the_key_that_it_owns() {
         let out = cluster.quorate("owner", args, b"");
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     };
-    let import = ["key", "import", OWN, "--from", key, "--threshold", "2"];
+    let import = [
+        "key",
+        "import",
+        OWN,
+        "--from",
+        key,
+        "--threshold",
+        "2",
+        "--purpose=decrypt",
+        "--no-client",
+    ];
     run(&[&import[..], &["--order-out", paper]].concat());
     order(&cluster, &["order", "sign", paper, "--yes"]);
     run(&["key", "import", OWN, "--from", key, "--order", paper, "--yes"]);

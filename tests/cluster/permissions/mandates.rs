@@ -35,6 +35,9 @@ fn holder_makes_and_manages_keys_alone() {
     operator(&cluster, &format!("mandate give shop/ --client client --quota 5 {flags}"));
     ok(&holder(&cluster, "key create shop/a --purpose decrypt"));
     let sealed = cluster.encrypt("shop/a", b"secret");
+    let unstated = holder(&cluster, "key create shop/b");
+    assert_eq!(unstated.status.code(), Some(2));
+    assert!(stderr(&unstated).contains("choose `wrap`"), "{}", stderr(&unstated));
     assert_refused(&holder(&cluster, "key create other/a --purpose decrypt"), "no mandate");
     assert_eq!(
         holder(&cluster, "key create shop/b --purpose decrypt --exportable").status.code(),

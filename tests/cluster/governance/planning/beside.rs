@@ -36,7 +36,10 @@ fn plan_shows_what_other_versions_gain_and_lose() {
 #[ignore = "long"]
 fn key_that_cannot_be_made_holds_up_no_loss_and_is_not_made_unasked() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let head = format!("[defaults]\nthreshold = 2\n{}", clients(cluster, &["shop"]));
+    let head = format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n{}",
+        clients(cluster, &["shop"])
+    );
     let grant = "grants = [{ client = \"shop\", until = \"2099-01-31\" }]";
     ok(&apply(cluster, &format!("{head}[keys.old]\n{grant}\n")));
     assert!(ok(&run(cluster, "operator-1", "key access old")).contains("2099-01-31 23:59:59"));

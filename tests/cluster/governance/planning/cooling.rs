@@ -28,7 +28,8 @@ fn changes(cluster: &Cluster) -> Vec<String> {
 fn gains_wait_and_losses_act_at_once() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
     let names = ["a", "b", "c", "d", "e"];
-    let head = &format!("[defaults]\nthreshold = 2\n{}", clients(cluster, &names));
+    let head =
+        &format!("[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n{}", clients(cluster, &names));
     ok(&apply(cluster, &text(head, "1s", ["g b c", "b c d"], ["a d", ""])));
     let [x, y] = ["x", "y"].map(|key| seal(cluster, key));
     let holders = |sealed: &[u8]| -> String {
@@ -86,7 +87,9 @@ fn gains_wait_and_losses_act_at_once() {
 fn vetoed_withdrawal_outlasts_its_announcement() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().start();
     let head = clients(cluster, &["a", "b"]) + "[rules]\ncooling_off = \"1d\"\n";
-    let text = |client| format!("{head}[keys.x]\nthreshold = 2\nclients = [\"{client}\"]\n");
+    let text = |client| {
+        format!("{head}[keys.x]\npurpose = \"decrypt\"\nthreshold = 2\nclients = [\"{client}\"]\n")
+    };
     ok(&apply(cluster, &text("a")));
     assert_exit(&apply(cluster, &text("b")), 8);
     let id = ask(cluster, "plan FILE")["waiting"][0].as_str().unwrap().to_owned();
@@ -106,7 +109,8 @@ fn vetoed_withdrawal_outlasts_its_announcement() {
 #[ignore = "long"]
 fn grant_that_a_vetoed_rival_cuts_is_reported_and_made_again() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
-    let key = "[keys.x]\nthreshold = 2\ngrants = [{ client = \"a\", context = [\"env=old\"] }]\n";
+    let key = "[keys.x]\npurpose = \"decrypt\"\nthreshold = 2\n\
+        grants = [{ client = \"a\", context = [\"env=old\"] }]\n";
     ok(&apply(
         cluster,
         &(clients(cluster, &["a", "b"]) + "[rules]\ncooling_off = \"45s\"\n" + key),

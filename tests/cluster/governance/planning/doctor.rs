@@ -61,7 +61,7 @@ fn doctor_names_risks_and_readers_only_read() {
     order(cluster, "cluster coordinator remove coordinator-2 --yes");
     let rules = "[rules]\nreaders = [\"ci\"]\nrefresh_every = \"30d\"\ncooling_off = \"48h\"\n";
     let accept = "[accept]\narchive = \"a trial\"\nkek = \"a trial\"\ncoordinators = \"a trial\"\n";
-    let key = "[keys.k]\nthreshold = 2\nclients = [\"app\"]\n";
+    let key = "[keys.k]\npurpose = \"decrypt\"\nthreshold = 2\nclients = [\"app\"]\n";
     let text = [rules, accept, key, &clients(cluster, &["ci", "app"]), &backup(cluster)].concat();
     ok(&apply(cluster, &text));
     ok(&run(cluster, "ci", "plan FILE"));
@@ -128,7 +128,8 @@ fn doctor_sees_forks_and_vetoed_plans() {
     ok(&run(cluster, "operator-3", &format!("order sign {rival} --yes")));
     let text = clients(cluster, &["ci"])
         + "[groups.a]\nmembers = [\"ci\"]\n[groups.b]\nmembers = [\"ci\"]\n\
-           [keys.k]\nthreshold = 2\ngroups = [\"a\"]\n[rules]\nreaders = [\"ci\"]\n";
+           [keys.k]\npurpose = \"decrypt\"\nthreshold = 2\ngroups = [\"a\"]\n[rules]\n\
+           readers = [\"ci\"]\n";
     ok(&apply(cluster, &text));
     assert_eq!(finding(cluster, "ci", "orders_forked"), None);
 
@@ -158,10 +159,14 @@ fn doctor_sees_forks_and_vetoed_plans() {
 #[ignore = "ci"]
 fn restriction_in_effect_is_not_called_pending() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let text = clients(cluster, &["app"]) + "[keys.k]\nthreshold = 2\nclients = [\"app\"]\n";
+    let text = clients(cluster, &["app"])
+        + "[keys.k]\npurpose = \"decrypt\"\nthreshold = 2\nclients = [\"app\"]\n";
     ok(&apply(cluster, &text));
     cluster.kill(3);
-    let partly = apply(cluster, &(text + "disabled = true\n[keys.new]\nthreshold = 2\n"));
+    let partly = apply(
+        cluster,
+        &(text + "disabled = true\n[keys.new]\npurpose = \"decrypt\"\nthreshold = 2\n"),
+    );
     assert!(!partly.status.success(), "the new key needs the third node");
     let found = ask(cluster, "doctor")["findings"].to_string();
     assert!(found.contains("orders_unsubmitted") && !found.contains("restriction_"), "{found}");
@@ -171,7 +176,8 @@ fn restriction_in_effect_is_not_called_pending() {
 #[ignore = "ci"]
 fn doctor_wants_a_new_copy_and_says_things_once() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let keys = "[keys.a]\nthreshold = 2\n[keys.b]\nthreshold = 2\n";
+    let keys = "[keys.a]\npurpose = \"decrypt\"\nthreshold = 2\n[keys.b]\n\
+        purpose = \"decrypt\"\nthreshold = 2\n";
     ok(&apply(cluster, &format!("{keys}{}", backup(cluster))));
     let spare = finding(cluster, "operator-1", "one_spare_node").unwrap();
     assert_eq!(spare["fields"]["keys"], json!(["a", "b"]));

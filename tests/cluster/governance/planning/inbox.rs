@@ -15,7 +15,8 @@ fn waiting_grant(cluster: &Cluster) -> Value {
 #[ignore = "long"]
 fn apply_vetoes_after_signing_and_in_an_outage() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let rest = "[defaults]\nthreshold = 2\n[rules]\ncooling_off = \"2d\"\n[keys.k]\n";
+    let rest = "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n[rules]\n\
+        cooling_off = \"2d\"\n[keys.k]\n";
     let text = clients(cluster, &["a"]) + rest;
     ok(&apply(cluster, &text));
     write(cluster, &(text + "[keys.new]\n"));
@@ -38,7 +39,7 @@ fn apply_vetoes_after_signing_and_in_an_outage() {
 #[ignore = "long"]
 fn stale_plan_is_named_and_finished_one_closed() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let head = clients(cluster, &["a", "b"]) + "[defaults]\nthreshold = 2\n";
+    let head = clients(cluster, &["a", "b"]) + "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n";
     ok(&apply(cluster, &format!("{head}[keys.k]\n")));
     write(cluster, &format!("{head}[keys.k]\nclients = [\"a\"]\n"));
     let id = ask(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
@@ -81,7 +82,7 @@ const OPERATORS: [&str; 3] = ["operator-1", "operator-2", "operator-3"];
 #[ignore = "ci"]
 fn equal_plans_end_in_one() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
-    let head = clients(cluster, &["a"]) + "[defaults]\nthreshold = 2\n";
+    let head = clients(cluster, &["a"]) + "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n";
     ok(&apply(cluster, &format!("{head}[keys.k]\n")));
     let attempt = |round: usize| {
         let grant = format!("[keys.k]\ngrants = [{{ client = \"a\", per_day = {round} }}]\n");
@@ -112,7 +113,8 @@ fn equal_plans_end_in_one() {
 #[ignore = "ci"]
 fn rotation_shows_the_grants_in_force_and_advises_no_freeze() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
-    let head = clients(cluster, &["a"]) + "[defaults]\nthreshold = 2\n[keys.k]\n";
+    let head =
+        clients(cluster, &["a"]) + "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n[keys.k]\n";
     ok(&apply(cluster, &format!("{head}clients = [\"a\"]\n")));
     ok(&apply(cluster, &format!("{head}grants = [{{ client = \"a\", per_day = 7 }}]\n")));
     let proposed = run(cluster, "operator-1", "key rotate k");

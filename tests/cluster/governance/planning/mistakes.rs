@@ -4,15 +4,15 @@ use super::*;
 use std::{collections::BTreeSet, path::Path};
 
 /// The lines that follow a correct beginning, of which the last is wrong, and a part of the message.
-const MISTAKES: [(&str, &str); 20] = [
+const MISTAKES: [(&str, &str); 23] = [
     ("[keys.k]\nclinets = []", "there is no setting `clinets` here; did you mean `clients`?"),
     ("[key.k]", "did you mean `keys`?"),
-    ("[keys.k]\nclients = [\"shpo\"]", "did you mean `shop`?"),
-    ("[keys.k]\ngroups = [\"biling\"]", "did you mean `billing`?"),
-    ("[keys.k]\nnodes = [\"node-1\", \"node2\"]", "did you mean `node-2`?"),
+    ("[keys.k]\npurpose = \"wrap\"\nclients = [\"shpo\"]", "did you mean `shop`?"),
+    ("[keys.k]\npurpose = \"wrap\"\ngroups = [\"biling\"]", "did you mean `billing`?"),
+    ("[keys.k]\npurpose = \"wrap\"\nnodes = [\"node-1\", \"node2\"]", "did you mean `node-2`?"),
     ("[keys.k]\npurpose = \"SIGN\"", "did you mean `sign`?"),
-    ("[keys.k]\nrotate_every = \"90 dais\"", "such as 30d"),
-    ("[keys.k]\nrotate_every = \"3 months\"", "use days"),
+    ("[keys.k]\npurpose = \"wrap\"\nrotate_every = \"90 dais\"", "such as 30d"),
+    ("[keys.k]\npurpose = \"wrap\"\nrotate_every = \"3 months\"", "use days"),
     ("[rules]\nrefresh_every = \"1s\"", "every 10 seconds to 366 days"),
     ("[accept]\nbakup = \"a trial\"", "did you mean `backup`?"),
     ("[keys.k]\nthreshold = \"2\"", "expected a whole number, without quotes"),
@@ -21,9 +21,19 @@ const MISTAKES: [(&str, &str); 20] = [
     ("[keys.k]\npurpose =\u{a0}\"sign\"", "a no-break space"),
     ("[keys.k]\npurpose = \u{201c}sign\u{201d}", "typographic quotes"),
     ("[keys.k]\n[keys.k]", "duplicate key"),
-    ("[keys.k]", "state a `threshold`"),
-    ("[keys.k]\nclients = [\"shop\"]\ngrants = [{ client = \"shop\" }]", "twice"),
-    ("[[keys.k.grants]]\nclient = \"shop\"\nuntil = \"31/01/2099\"", "such as 2027-01-31"),
+    ("[keys.k]", "To encrypt data, choose `wrap`"),
+    ("[defaults]\npurpose = \"wrap\"\n[keys.k]", "state a `threshold`"),
+    ("[keys.k]\nnodes = []", "must not be empty"),
+    ("[defaults]\npurpose = \"warp\"", "did you mean `wrap`?"),
+    (
+        "[keys.k]\npurpose = \"wrap\"\nclients = [\"shop\"]\ngrants = [{ client = \"shop\" }]",
+        "twice",
+    ),
+    (
+        "[keys.k]\npurpose = \"wrap\"\n[[keys.k.grants]]\nclient = \"shop\"\n\
+         until = \"31/01/2099\"",
+        "such as 2027-01-31",
+    ),
     ("[[keys.k.grants]]\nclient = \"shop\"\nuntil = 2099-01-31", "quotes"),
 ];
 

@@ -33,7 +33,7 @@ fn wrong_home_is_the_only_thing_said() {
         ("share drain 3", 1),
         ("share schedule --ended", 3),
         ("cluster apply", 1),
-        ("key create new", 1),
+        ("key create new --purpose decrypt --no-client", 1),
         ("key create new --purpose decrypt --client client", 1),
         ("key rotate k", 1),
         ("key schedule-rotation k --end", 2),

@@ -8,7 +8,10 @@ const MANDATE: &str = "[mandates.\"app/\"]\nclient = \"shop\"\nquota = 5\n";
 #[ignore = "long"]
 fn stopped_plan_blocks_no_revocation_and_is_superseded() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let head = format!("[defaults]\nthreshold = 2\n{}", clients(cluster, &["shop", "crm"]));
+    let head = format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n{}",
+        clients(cluster, &["shop", "crm"])
+    );
     let key = "[keys.k]\nclients = [\"shop\", \"crm\"]\n";
     ok(&apply(cluster, &format!("{head}{key}rotate_every = \"90d\"\n")));
     let sealed = seal(cluster, "k");
@@ -73,7 +76,8 @@ fn silent_holders_are_no_absence() {
 #[ignore = "ci"]
 fn failed_plan_tells_what_only_waits() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
-    let rest = "[defaults]\nthreshold = 2\n[rules]\ncooling_off = \"2d\"\n[keys.payroll]\n";
+    let rest = "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n[rules]\n\
+        cooling_off = \"2d\"\n[keys.payroll]\n";
     let text = clients(cluster, &["shop"]) + rest;
     ok(&apply(cluster, &text));
     cluster.kill(3);

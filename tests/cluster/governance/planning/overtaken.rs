@@ -11,7 +11,10 @@ const NO_BACKUP: &str = "[backup]\noff = true\n";
 #[ignore = "ci"]
 fn plan_whose_key_was_created_by_hand_is_closed() {
     let cluster = &mut Cluster::of(5).threshold(3).operators(3).start();
-    let head = format!("[defaults]\nthreshold = 3\n{}", clients(cluster, &["shop"]));
+    let head = format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 3\n{}",
+        clients(cluster, &["shop"])
+    );
     cluster.kill(5);
     assert_exit(&apply(cluster, &format!("{head}{NEW_KEY}")), 1);
     assert_exit(&run(cluster, "operator-3", "apply FILE --yes"), 1);
@@ -23,7 +26,10 @@ fn plan_whose_key_was_created_by_hand_is_closed() {
 #[ignore = "long"]
 fn what_needs_an_overtaken_creation_is_planned_anew() {
     let cluster = &mut Cluster::of(5).threshold(3).operators(3).start();
-    let head = format!("[defaults]\nthreshold = 3\n{}", clients(cluster, &["shop"]));
+    let head = format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 3\n{}",
+        clients(cluster, &["shop"])
+    );
     let key = "[keys.k]\ncooling_off = \"2d\"\n";
     ok(&apply(cluster, &format!("{head}{key}")));
     cluster.kill(5);
@@ -63,7 +69,10 @@ fn plan_whose_backup_order_was_replaced_is_closed() {
 #[ignore = "long"]
 fn stale_order_hides_no_missing_proof() {
     let cluster = &mut Cluster::of(5).threshold(3).operators(3).start();
-    let head = format!("[defaults]\nthreshold = 3\n{}[keys.k]\n", clients(cluster, &["shop"]));
+    let head = format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 3\n{}[keys.k]\n",
+        clients(cluster, &["shop"])
+    );
     ok(&apply(cluster, &format!("{head}{}", doctor::backup(cluster))));
     cluster.kill(5);
     assert_exit(&apply(cluster, &format!("{head}clients = [\"shop\"]\n{NO_BACKUP}")), 4);

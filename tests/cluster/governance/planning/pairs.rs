@@ -112,7 +112,10 @@ fn replay(orders: &[(String, usize, Action)], from: &World, to: &World) {
 #[ignore = "long"]
 fn killed_apply_resumes_and_access_stays_between() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
-    let head = format!("[defaults]\nthreshold = {THRESHOLD}\n{}", clients(cluster, &CLIENTS));
+    let head = format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = {THRESHOLD}\n{}",
+        clients(cluster, &CLIENTS)
+    );
     let mut from = World::random(&mut StdRng::seed_from_u64(0));
     ok(&apply(cluster, &from.text(&head)));
     let sealed = BTreeMap::from(KEYS.map(|key| (key, seal(cluster, key))));

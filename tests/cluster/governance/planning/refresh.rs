@@ -30,7 +30,10 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
     order(cluster, "key create early --purpose decrypt --client client");
     let early = seal(cluster, "early");
     let clients = clients(cluster, &["app"]);
-    let text = format!("[rules]\nrefresh_every = \"6h\"\n[defaults]\nthreshold = 2\n{clients}");
+    let text = format!(
+        "[rules]\nrefresh_every = \"6h\"\n[defaults]\npurpose = \"decrypt\"\n\
+         threshold = 2\n{clients}"
+    );
     ok(&apply(cluster, &text));
     assert_all_are_refreshed(cluster, &["early 1"]);
 

@@ -13,7 +13,10 @@ fn text(head: &str, app: &str) -> String {
 #[ignore = "ci"]
 fn typo_is_repaired_by_one_apply_from_each_operator() {
     let mut cluster = Cluster::of(4).threshold(2).operators(3).start();
-    let head = &format!("[defaults]\nthreshold = 2\n{}", clients(&cluster, &["crm"]));
+    let head = &format!(
+        "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n{}",
+        clients(&cluster, &["crm"])
+    );
     let (right, typo) = (text(head, "billing"), text(head, "biling"));
     ok(&apply(&cluster, &right));
     let encrypt = ["encrypt", "--key", "ids", "--context", "app=billing"];
@@ -69,7 +72,7 @@ fn rollback_is_promised_only_if_enough_nodes_remember() {
     let head = clients(cluster, &["ann", "bob"]);
     let text = |wait: &str, named: &str| {
         format!(
-            "{head}[defaults]\nacknowledge_fragile = true\n\
+            "{head}[defaults]\npurpose = \"decrypt\"\nacknowledge_fragile = true\n\
              [rules]\ncooling_off = '{wait}'\nquick_rollback = '1s'\n\
              [groups.web]\nmembers = [{named}]\n[keys.three]\nthreshold = 3\nclients = [{named}]\n\
              [keys.four]\nthreshold = 4\nclients = [{named}]\n"

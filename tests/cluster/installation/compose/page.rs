@@ -74,7 +74,10 @@ fn released_commands_and_volumes_work_with_compose_1() {
     let programs = binary("quorate").parent().unwrap().display().to_string();
     let Some(user) = User::new("docker-compose", &["prebuilt", &programs]) else { return };
     assert!(user.must("docker compose version --short").starts_with("1.29"));
-    let (released, page) = (released("docs/start/docker-compose.md"), page("start/docker-compose"));
+    // That release had defaults for a new key's purpose and clients.
+    let released = released("docs/start/docker-compose.md")
+        .replace("key create demo", "key create demo --purpose decrypt --client client");
+    let page = page("start/docker-compose");
 
     let file = user.compose.folder.join("docker-compose.yml");
     let current = fs::read(&file).unwrap();

@@ -335,8 +335,13 @@ fn restricted_cluster() -> Team {
     let backup = &founded[founded.find("[backup]").unwrap()..];
     let path = team.dir.path().join("key.toml");
     let keys = fs::read_to_string(&path).unwrap();
-    fs::write(path, format!("{keys}\n[keys.vault]\nthreshold = 2\nclients = ['shop']\n{backup}"))
-        .unwrap();
+    fs::write(
+        path,
+        format!(
+            "{keys}\n[keys.vault]\npurpose = 'decrypt'\nthreshold = 2\nclients = ['shop']\n{backup}"
+        ),
+    )
+    .unwrap();
     team.repeat("alice", "apply ../key.toml --yes", 9);
     team.repeat("bob", "apply ../key.toml --yes", 0);
     team.repeat("alice", "backup status --wait", 0);
@@ -370,8 +375,10 @@ fn running_cluster() -> Team {
         0,
     );
     let card: ClientCard = team.read("shop", "home/client.card", Title::CLIENT);
-    let file =
-        format!("[clients]\nshop = '{}'\n[keys.k]\nthreshold = 2\nclients = ['shop']", card.key);
+    let file = format!(
+        "[clients]\nshop = '{}'\n[keys.k]\npurpose = 'decrypt'\nthreshold = 2\nclients = ['shop']",
+        card.key
+    );
     fs::write(team.dir.path().join("key.toml"), file).unwrap();
     team.await_nodes();
     team.repeat("alice", "apply ../key.toml --yes", 9);

@@ -16,7 +16,12 @@ const WAITING: &str = "waiting for the other operators' signatures";
 #[ignore = "long"]
 fn leader_declines_plans_anew_and_goes_on_offline() {
     let mut team = cluster_with_key();
-    run(&team, "alice", "key create later --order-out later.order", &[0, 9]);
+    run(
+        &team,
+        "alice",
+        "key create later --purpose decrypt --no-client --order-out later.order",
+        &[0, 9],
+    );
     team.services.retain(|server, _| *server == RELAY);
 
     lead_on_terminal(&mut team);
@@ -139,7 +144,11 @@ fn overtaken_roster_is_not_offered_again() {
 #[ignore = "long"]
 fn next_recovery_begins_anew_and_keeps_old_disks() {
     let mut team = cluster_with_key();
-    approve(&team, "key create lost --threshold 3 --acknowledge-fragile", 0);
+    approve(
+        &team,
+        "key create lost --purpose decrypt --no-client --threshold 3 --acknowledge-fragile",
+        0,
+    );
     team.services.retain(|server, _| *server == RELAY);
     fs::remove_dir_all(team.file("node-3", "home")).unwrap();
     recover(&mut team, "", "--accept-lost-keys");
@@ -185,7 +194,7 @@ fn cluster_with_key() -> Team {
     }
     team.serve(&[&NODES[..], &[RELAY]].concat());
     team.await_nodes();
-    approve(&team, "key create k", 0);
+    approve(&team, "key create k --purpose decrypt --no-client", 0);
     team
 }
 
