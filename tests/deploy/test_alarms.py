@@ -84,7 +84,8 @@ def command(cluster: Cluster, home: str = "client") -> tuple[str | Path, ...]:
 def watch(launch: Launcher, key: str, *options: str | Path, home: str = "client") -> Server:
     """Starts a watch whose endpoint serves its metrics."""
     port = free_port()
-    arguments = ("--key", key, "--since=1d", "--interval=0s", f"--metrics-listen=127.0.0.1:{port}")
+    own = ["--client=client"] if home == "client" else []
+    arguments = ("--key", key, *own, "--since=1d", "--interval=0s", f"--metrics-listen=127.0.0.1:{port}")
     return launch.server(
         *command(launch.cluster, home), "audit", "watch", *arguments, *options, endpoint=port
     )
@@ -170,7 +171,8 @@ def test_heartbeat_passes_every_filter(launch: Launcher, key: str, webhook: Webh
 
 
 def test_dead_pipe_and_full_disk_move_no_cursor(cluster: Cluster, key: str, tmp_path: Path) -> None:
-    export = (*command(cluster), "audit", "export", "--key", key, "--cursor", tmp_path / "cursor")
+    selection = ("--key", key, "--client=client")
+    export = (*command(cluster), "audit", "export", *selection, "--cursor", tmp_path / "cursor")
     with subprocess.Popen(export, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as unread:
         assert unread.stdout and select.select([unread.stdout], [], [], PATIENCE)[0]
         unread.stdout.close()

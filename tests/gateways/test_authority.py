@@ -25,7 +25,7 @@ def workplace(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     openssl("req -new -newkey ed25519 -nodes -keyout app.key -subj /CN=app -out app.csr")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def key(cluster: Cluster) -> str:
     return cluster.create_key("sign")
 
@@ -112,6 +112,10 @@ def test_root_of_version_1_issues_and_renews(cluster: Cluster) -> None:
         openssl("req -x509v1 -key ca.key -subj /CN=Old -config /dev/null -out old.pem")
     ca = import_key(cluster, "first-version")
     ca.issue("leaf.pem", "old.pem")
+    # The key's former program may have signed lists, which no log shows.
+    ca("root --subject CN=Old --out again.pem")
+    with pytest.raises(RuntimeError, match="--previous"):
+        ca("crl --issuer again.pem")
     ca("root --renew old.pem --out root.pem")
     openssl("verify -CAfile old.pem leaf.pem")
     openssl("verify -x509_strict -CAfile root.pem leaf.pem")

@@ -97,7 +97,8 @@ def test_partial_lists_never_pass_for_complete(cluster: Cluster) -> None:
     assert serials(ca.crl("--previous base.crl --previous deltas.crl --accept-incomplete")) == {1, 2}
     Path("shard.crl").write_bytes(foreign_list(5, point()))
     code, message = attempt(ca, "crl --issuer root.pem --previous shard.crl")
-    assert code == 0 and "warning: shard.crl covers only" in message
+    assert code == 2 and "shard.crl covers only" in message
+    ca.crl("--previous shard.crl --accept-incomplete")
     assert serials(ca.crl()) == {1, 2, 5}
 
 

@@ -127,7 +127,7 @@ fn history_names_signers_and_changes() {
     assert_eq!(exported.iter().map(|event| event["details"].clone()).collect::<Value>(), listed);
     assert_eq!(exported.last().unwrap()["client_name"], "alpha");
     assert!(events(&run(&cluster, "operator-1", "audit export --no-orders")).is_empty());
-    assert!(events(&run(&cluster, "client", "audit export")).is_empty());
+    assert!(events(&run(&cluster, "client", "audit export --client client")).is_empty());
 
     // This order was issued before the newest one that the cursor has passed, and one node misses it.
     cluster.kill(3);

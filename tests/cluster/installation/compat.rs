@@ -278,10 +278,10 @@ fn stored_logs_journals_and_demands_hold() {
     let cluster = Cluster::of(4).open_pack(WITH_EVIDENCE, DAY);
     let journal = path(&cluster, "journal");
     let reconcile = ["audit", "reconcile", &journal, "--key", "witnessed", "--since", "30d"];
-    ok(cluster.client(&reconcile, b""));
+    ok(cluster.operator(&reconcile));
     opens(&cluster, "witnessed");
     // The journal lacks that use.
-    assert_eq!(cluster.client(&reconcile, b"").status.code(), Some(5));
+    assert_eq!(cluster.operator(&reconcile).status.code(), Some(5));
     ok(cluster.operator(&["audit", "verify"]));
     all_is_there(&cluster);
 }

@@ -97,7 +97,7 @@ fn uses_are_cosigned_and_journaled(cluster: &Cluster) {
         client --journal journal sign --key k256 large --out sig
         operator key grant k256 --client client --afresh",
     );
-    let report = json(&shell(cluster, "client --journal journal --output json audit reconcile"));
+    let report = json(&shell(cluster, "operator --output json audit reconcile journal"));
     assert_eq!(report["result"], "clean", "{report}");
     assert!(report["matched"].as_u64() >= Some(2), "{report}");
     assert!(run(cluster, "operator audit query").contains("sign-digest"));

@@ -46,7 +46,9 @@ async fn refusals_beyond_a_budget_are_counted() {
     // A refusal takes two of the three nodes.
     assert!(logged + listing["counted"].as_u64().unwrap() >= 2 * 2 * 136, "{}", listing["counted"]);
     assert!(uses.iter().any(|used| used["tally"]["party"] == "issuer"));
-    for (home, words) in [("operator-1", "--client pest"), ("client", "--key ids"), ("pest", "")] {
+    for (home, words) in
+        [("operator-1", "--client pest"), ("operator-1", "--key ids"), ("pest", "")]
+    {
         let text = ok(&run(&cluster, home, &format!("audit query {words}")));
         assert!(text.contains("COUNTED ") && text.contains(" of client "), "{home}");
     }
@@ -55,7 +57,7 @@ async fn refusals_beyond_a_budget_are_counted() {
     assert!(
         ok(&run(&cluster, "operator-1", "audit export --format cef")).contains("refusals_counted")
     );
-    let report = json(&run(&cluster, "client", "--output json audit reconcile"));
+    let report = json(&run(&cluster, "operator-1", &reconcile(&cluster)));
     assert!(report["result"] == "clean" && report["tallies"]["total"].as_u64() > Some(1));
     ok(&run(&cluster, "operator-1", "audit verify"));
     released_commands_succeed(
@@ -121,11 +123,11 @@ async fn queries_find_archived_uses() {
 
     for (filter, count) in [("", USES + 1), ("--key rare", 1), ("--key rare --last 5", 1)] {
         let words = format!("--output json audit query --check {filter}");
-        let listing = json(&run(&cluster, "client", &words));
+        let listing = json(&run(&cluster, "operator-1", &words));
         let uses = listing["uses"].as_array().unwrap();
         assert!(uses.len() == count && uses.iter().all(|used| used["coverage"] == "quorum"));
     }
-    assert_eq!(json(&run(&cluster, "client", "--output json audit reconcile"))["result"], "clean");
+    assert_eq!(json(&run(&cluster, "operator-1", &reconcile(&cluster)))["result"], "clean");
     released_commands_succeed(&cluster, &["audit query --check"]);
 
     // A disk that has lost its oldest entries is trusted only together with its archive.
@@ -197,7 +199,7 @@ async fn former_logs_leave_the_home_within_the_budget() {
         assert!(verified.contains(former.file_name().unwrap().to_str().unwrap()), "{verified}");
     }
 
-    let listing = json(&run(&cluster, "client", "--output json audit query --check"));
+    let listing = json(&run(&cluster, "operator-1", "--output json audit query --check"));
     let uses = listing["uses"].as_array().unwrap();
     assert_eq!(uses.len(), USES / 2);
     assert!(uses.iter().all(|used| used["granted_at"] == 2));
@@ -226,7 +228,8 @@ async fn former_logs_leave_the_home_within_the_budget() {
 
 fn assert_gaps(cluster: &Cluster, nodes: &[u64]) {
     for filter in ["--key rare", "--key rare --last 5"] {
-        let output = run(cluster, "client", &format!("--output json audit query --check {filter}"));
+        let output =
+            run(cluster, "operator-1", &format!("--output json audit query --check {filter}"));
         assert_eq!(output.status.code(), Some(6), "{}", stderr(&output));
         let listing: Value = serde_json::from_slice(&output.stdout).unwrap();
         let unread = listing["unread"].as_array().unwrap();
@@ -241,7 +244,12 @@ fn assert_gaps(cluster: &Cluster, nodes: &[u64]) {
     }
 }
 
-/// Runs an operator's commands, and a client's reconciliation, with the programs of a release.
+/// Returns the command that compares the client's journal with the logs.
+fn reconcile(cluster: &Cluster) -> String {
+    format!("--output json audit reconcile {}", cluster.home("client/journal").display())
+}
+
+/// Runs an operator's commands, and a reconciliation, with the programs of a release.
 fn released_commands_succeed(cluster: &Cluster, commands: &[&str]) {
     let Some(dir) = env::var_os("QUORATE_OLD_BINARIES") else { return };
     let quorate = || Command::new(Path::new(&dir).join("quorate"));
@@ -249,11 +257,11 @@ fn released_commands_succeed(cluster: &Cluster, commands: &[&str]) {
     if !quorate().args(["audit", "query", "--help"]).output().unwrap().status.success() {
         return;
     }
-    let commands = commands.iter().map(|words| ("operator-1", *words));
-    for (home, words) in commands.chain([("client", "audit reconcile")]) {
+    let reconcile = reconcile(cluster);
+    for words in commands.iter().copied().chain([reconcile.as_str()]) {
         ok(&quorate()
             .arg("--home")
-            .arg(cluster.home(home))
+            .arg(cluster.home("operator-1"))
             .args(words.split(' '))
             .output()
             .unwrap());
