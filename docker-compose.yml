@@ -8,7 +8,7 @@
 #
 # The CLI acts as the operator, or as the client:
 #
-#   docker compose run --rm cli quorate key create demo
+#   docker compose run --rm cli quorate key create demo --purpose wrap --client client
 #   docker compose run --rm -T cli quorate --home /operator/client encrypt --key demo <README.md >secret.qrt
 #   docker compose run --rm -T cli quorate --home /operator/client decrypt <secret.qrt
 #
