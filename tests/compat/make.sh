@@ -64,12 +64,13 @@ seq 1 16000 >big.txt
 openssl genpkey -algorithm ed25519 -out made/old.pem
 openssl pkey -in made/old.pem -pubout -out made/old.pub.pem
 printf '05%062d' 0 >made/old.scalar
-create() { operator key create "$@" --grant-days 3660; }
+clients=(--client client --client laptop --client gone)
+create() { operator key create "$@" "${clients[@]}" --grant-days 3660; }
 
 # A node with a former log, and an export's cursor that stands before a use in that log.
 has_renewals() { "$bin/quorate" cluster renew --help >/dev/null 2>&1; }
 if has_renewals; then
-  create renewed --threshold 3
+  create renewed --purpose decrypt --threshold 3
   client encrypt --key renewed --context app=crm <made/plain.txt >made/renewed.qrt
   operator audit export --key renewed --no-orders --cursor made/export.cursor
   stop node-1
@@ -81,17 +82,17 @@ if has_renewals; then
   "$bin/quorate-node" erase-former --home c/node-3 >>log
 fi
 
-create files
+create files --purpose decrypt
 create vault --purpose wrap
 create ids --purpose derive
 create release --purpose sign
-create spare --exportable
-create closed
-create leaving
-create clockwork
-operator key create brief --grant-days 30
-operator key import legacy --purpose sign --from made/old.pem --grant-days 3660
-operator key import relic --from made/old.scalar --grant-days 3660
+create spare --purpose decrypt --exportable
+create closed --purpose decrypt
+create leaving --purpose decrypt
+create clockwork --purpose decrypt
+operator key create brief --purpose decrypt "${clients[@]}" --grant-days 30
+operator key import legacy "${clients[@]}" --purpose sign --from made/old.pem --grant-days 3660
+operator key import relic --purpose decrypt "${clients[@]}" --from made/old.scalar --grant-days 3660
 
 encrypt() { client encrypt --key "$1" --context app=crm <made/plain.txt >"made/$2.qrt"; }
 lines() { for i in 1 2 3; do printf '{"id": %s, "plaintext": "%s"}\n' "$i" "$(printf 'row %s' "$i" | base64)"; done; }
@@ -125,14 +126,14 @@ operator key schedule-deletion leaving --days 30 --yes
 recipient=$(client --output json key export-keygen --out made/recipient.key | grep -Eo '[0-9a-f]{64}')
 operator key export spare --recipient "$recipient" --danger-no-cooling-off
 client key combine spare --recipient-key made/recipient.key --out made/spare.key >>log 2>&1
-create burnt --quick-deletion
+create burnt --purpose decrypt --quick-deletion
 operator key schedule-deletion burnt --after 1s --yes
-operator key create later --grant-days 3660 --order-out made/later.order --order-days 30
+operator key create later --purpose decrypt "${clients[@]}" --grant-days 3660 --order-out made/later.order --order-days 30
 
 # Grants, groups and issuers, which 0.1.0 does not have.
 if [ "$2" != 0.1.0 ]; then
-  operator key create team --client laptop
-  operator key create claimed --client laptop
+  operator key create team --purpose decrypt --client laptop
+  operator key create claimed --purpose decrypt --client laptop
   operator group add staff client
   operator key grant team --group staff --context app=crm --per-minute 600
   operator key grant claimed --client client --claim team=billing
@@ -145,7 +146,7 @@ fi
 
 # A journal, cosigned logs, a key with a demand, and an auditor's pins, which came after 9aaa669.
 if [ "$2" != 0.1.0 ] && [ "$2" != 9aaa669 ]; then
-  create witnessed
+  create witnessed --purpose decrypt
   operator key require witnessed --cosignatures 1
   encrypt witnessed witnessed
   client --journal made/journal decrypt --context app=crm <made/witnessed.qrt | cmp - made/plain.txt
@@ -164,7 +165,7 @@ fi
 if "$bin/quorate" cluster hybrid --help >/dev/null 2>&1; then
   create rsa --suite rsa-2048 --yes
   client sign --key rsa made/plain.txt >made/rsa.sig
-  create lasting --quick-deletion
+  create lasting --purpose decrypt --quick-deletion
   encrypt lasting lasting-v1
   operator key rotate lasting --hybrid
   operator key schedule-deletion lasting --version 1 --after 1s --yes
@@ -221,7 +222,7 @@ if "$bin/quorate-gateway" workspace --help >/dev/null 2>&1; then
     printf '%s\n' '[mandates."shop/"]' 'client = "client"' 'quota = 9' 'threshold = 2'
   } >made/cluster.toml
   operator apply made/cluster.toml --yes
-  client key create shop/one >>log 2>&1
+  client key create shop/one --purpose decrypt >>log 2>&1
   encrypt shop/one shop
 fi
 
@@ -242,7 +243,7 @@ if "$bin/quorate" plan --schema 2>/dev/null | grep quick_rollback >/dev/null; th
   {
     echo '[clients]'
     grep -E '^(laptop|client) = "[0-9a-f]{64}"' all.toml
-    printf '%s\n' '[keys.undone]' 'threshold = 2' 'clients = ["client", "laptop"]' 'cooling_off = "48h"' 'quick_rollback = "1s"'
+    printf '%s\n' '[keys.undone]' 'purpose = "decrypt"' 'threshold = 2' 'clients = ["client", "laptop"]' 'cooling_off = "48h"' 'quick_rollback = "1s"'
   } >undone.toml
   operator apply undone.toml --yes
   encrypt undone undone
@@ -250,7 +251,7 @@ if "$bin/quorate" plan --schema 2>/dev/null | grep quick_rollback >/dev/null; th
 
   # Prints the ID of an order that has to wait.
   waits() { { q operator-1 "$@" 2>&1 || [ $? = 8 ]; } | tee -a log | sed -n 's/.*order \([0-9a-f]\{8\}\) (.*waits until.*/\1/p' | tail -n 1 | grep .; }
-  create guarded --client laptop
+  operator key create guarded --purpose decrypt --client laptop --grant-days 3660
   encrypt guarded guarded
   operator cooling-off set 48h --key guarded
   operator key grant guarded --client client --order-out made/vetoed.order
