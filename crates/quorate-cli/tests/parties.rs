@@ -24,6 +24,12 @@ fn ok(out: &Output) -> String {
     String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
+/// Returns the output of a command that has left its roster in a file.
+fn pending(out: &Output) -> String {
+    refused(out, 9);
+    String::from_utf8_lossy(&out.stdout).into_owned()
+}
+
 /// Asserts a command's exit code, and returns its output.
 fn refused(out: &Output, code: i32) -> String {
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
@@ -81,7 +87,7 @@ fn operator_without_proof_of_key_locks_nobody_out() {
     // With a card the change needs confirmation, which a script gives with `--yes`.
     assert!(refused(&add(&card, &[]), 2).contains("say --yes"));
     assert!(!Path::new(&file).exists());
-    assert!(ok(&add(&card, &["--yes"])).contains("operator ops-2"));
+    assert!(pending(&add(&card, &["--yes"])).contains("operator ops-2"));
     // A card that somebody has changed proves nothing.
     let text =
         fs::read_to_string(&card).expect("a card").replace("QUORATE OPERATOR", "QUORATE NODE");
@@ -100,9 +106,9 @@ fn operators_who_suffice_add_one_without_proof() {
     let (fourth, _) = laid.keygen("ops-4");
     let (fifth, _) = laid.keygen("ops-5");
     let (sixth, _) = laid.keygen("ops-6");
-    ok(&change(&["add", &fourth, "--yes"]));
+    pending(&change(&["add", &fourth, "--yes"]));
     // All three must sign with two newcomers, and four with three.
-    ok(&change(&["add", &fourth, &fifth, "--yes"]));
+    pending(&change(&["add", &fourth, &fifth, "--yes"]));
     refused(&change(&["add", &fourth, &fifth, &sixth, "--yes"]), 2);
     for takes in
         [&["remove", "operator-3"][..], &["replace", "operator-3", &fourth], &["threshold", "3"]]
@@ -176,7 +182,7 @@ fn wrong_page_is_refused_and_writes_nothing() {
 fn only_valid_roster_signatures_are_counted() {
     let laid = Laid::out("3");
     let file = laid.path("next");
-    ok(&laid.operator(&["cluster", "endpoint", "1", "127.0.0.1:7999", "--roster-out", &file]));
+    pending(&laid.operator(&["cluster", "endpoint", "1", "127.0.0.1:7999", "--roster-out", &file]));
     let mut chain: RosterChain =
         quorate_cli::text_file::read_armored(Title::ROSTER, file.as_ref()).expect("a chain");
     let home = quorate_client::Home::open(laid.at("operator-1")).expect("a home");
@@ -185,7 +191,8 @@ fn only_valid_roster_signatures_are_counted() {
     chain.0[1].0.sign(&home.identity(None).expect("a key"), Label::SIG_ORDER, fingerprint);
     chain.0[1].0.sign(&IdentityKey::from_seed(&[9; 32]), Label::SIG_ROSTER, fingerprint);
     fs::write(&file, chain.to_text()).expect("it can be written");
-    let text = ok(&quorate(Some(&laid.at("operator-2")), &["cluster", "sign", &file, "--yes"]));
+    let text =
+        pending(&quorate(Some(&laid.at("operator-2")), &["cluster", "sign", &file, "--yes"]));
     assert!(text.contains("signed: 1 of 2"), "{text}");
 }
 

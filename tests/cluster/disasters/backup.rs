@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_client::backup::{Expected, Folder};
-use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, left_pending, ok, stderr};
 use quorate_types::Millis;
 use serde_json::Value;
 use std::{
@@ -243,10 +243,10 @@ fn orders_need_signers_and_every_node() {
     let (mut cluster, desk) = (Cluster::of(5).threshold(3).operators(3).start(), Desk::new());
     let cards = desk.seeds(1);
     let [order, rival, stop] = ["order", "rival", "stop"].map(|name| desk.path(name));
-    assert!(ok(&start(&cluster, &cards, &[])).contains("proposed, and signed by 1 of 2"));
+    assert!(left_pending(&start(&cluster, &cards, &[])).contains("proposed, and signed by 1 of 2"));
     assert!(!ok(&cluster.operator(&["backup", "status"])).contains("carol"));
     fails(&start(&cluster, &cards[..2], &["--order-out", &order]), 2, "--acknowledge-fragile");
-    ok(&start(&cluster, &cards, &["--order-out", &order]));
+    left_pending(&start(&cluster, &cards, &["--order-out", &order]));
     let mistyped = start(&cluster, &cards, &["--key", "payrol", "--order-out", &rival]);
     assert!(stderr(&mistyped).contains("payrol matches no key"), "{}", stderr(&mistyped));
     fails(&cluster.operator(&["backup", "submit", &order]), 1, "1 of the 2 operators");
@@ -256,14 +256,14 @@ fn orders_need_signers_and_every_node() {
     let quoted: String = text.lines().map(|line| format!("> {line}\r\n")).collect();
     fs::write(&order, format!("\u{feff}Please sign:\r\n{quoted}")).unwrap();
     assert!(ok(&cluster.operator(&["order", "show", &order])).contains("carol (CH)"));
-    ok(&cluster.quorate("operator-2", &["order", "sign", &order, "--yes"], &[]));
+    left_pending(&cluster.quorate("operator-2", &["order", "sign", &order, "--yes"], &[]));
     ok(&cluster.operator(&["backup", "submit", &order, "--no-wait"]));
     ok(&cluster.operator(&["backup", "submit", &order, "--no-wait"]));
     let late = cluster.quorate("operator-2", &["backup", "sign", &rival, "--yes"], &[]);
     fails(&late, 1, "has overtaken this one");
 
-    ok(&cluster.operator(&["backup", "stop", "--order-out", &stop]));
-    ok(&cluster.quorate("operator-3", &["backup", "sign", &stop, "--yes"], &[]));
+    left_pending(&cluster.operator(&["backup", "stop", "--order-out", &stop]));
+    left_pending(&cluster.quorate("operator-3", &["backup", "sign", &stop, "--yes"], &[]));
     cluster.kill(5);
     fails(&cluster.operator(&["backup", "submit", &stop]), 4, "missing: node-5");
     let now = status(&cluster);

@@ -1,6 +1,6 @@
 //! Whole clusters of real processes: what people do, and what goes wrong.
 
-use quorate_tests::{Cluster, binary, run, stderr};
+use quorate_tests::{Cluster, binary, left_pending, run, stderr};
 use std::{fs, process::Command, process::Output};
 
 fn code(out: &Output) -> Option<i32> {
@@ -137,7 +137,7 @@ fn only_granted_unrevoked_clients_use_a_key() {
 fn two_operators_sign_what_one_cannot_order() {
     let cluster = Cluster::of(3).threshold(2).operators(2).start();
     let out = cluster.operator(&["key", "create", "demo", "--purpose=decrypt", "--client=client"]);
-    assert!(out.status.success(), "{}", stderr(&out));
+    left_pending(&out);
     assert!(String::from_utf8_lossy(&out.stdout).contains("proposed, and signed by 1 of 2"));
     assert!(!cluster.operator(&["key", "show", "demo"]).status.success(), "a proposal is no key");
     let file = cluster.home("order.txt");
@@ -151,13 +151,13 @@ fn two_operators_sign_what_one_cannot_order() {
         "--order-out",
         file,
     ]);
-    assert!(out.status.success(), "{}", stderr(&out));
+    left_pending(&out);
     let out = cluster.operator(&["order", "submit", file]);
     assert_eq!(code(&out), Some(1), "one signature is not enough: {}", stderr(&out));
     let shown = String::from_utf8(cluster.operator(&["order", "show", file]).stdout).unwrap();
     assert!(shown.contains("CREATE KEY demo") && shown.contains("1 of the 2"), "{shown}");
     let out = cluster.quorate("operator-2", &["order", "sign", "--yes", file], b"");
-    assert!(out.status.success(), "{}", stderr(&out));
+    left_pending(&out);
     let out = cluster.operator(&["order", "submit", file]);
     assert!(out.status.success(), "{}", stderr(&out));
     let sealed = cluster.encrypt("demo", b"both agreed");

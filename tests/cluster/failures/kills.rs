@@ -6,7 +6,7 @@
 //! sent some milliseconds later. What happens in between is the machine's choice, and all of it
 //! is allowed: no step is waited for by a clock.
 
-use quorate_tests::{Cluster, LogTail, json, ok};
+use quorate_tests::{Cluster, LogTail, json, left_pending, ok};
 use std::{
     process::{Child, Output},
     time::{Duration, Instant},
@@ -142,7 +142,7 @@ fn refresh_survives_command_killed_at_each_step() {
 
         // The same order again is the same epoch, once.
         let when = format!("order submit killed at {step}");
-        ok(&cluster.operator(&["share", "refresh", "demo", "--order-out", file]));
+        left_pending(&cluster.operator(&["share", "refresh", "demo", "--order-out", file]));
         let submit = ["order", "submit", file];
         let mut command = until(&cluster, &submit, step);
         command.kill().expect("a child can be killed");
@@ -241,7 +241,7 @@ fn each_is_killed_at_each_step(nodes: u16, ceremony: &Ceremony) {
 /// Writes an order to a file; what submits it.
 fn written(cluster: &Cluster, order: &[&str]) -> Vec<String> {
     let file = order_file(cluster);
-    ok(&cluster.operator(&[order, &["--order-out", &file]].concat()));
+    left_pending(&cluster.operator(&[order, &["--order-out", &file]].concat()));
     vec!["order".into(), "submit".into(), file]
 }
 
@@ -282,7 +282,7 @@ fn import_survives_any_kill_at_each_step() {
         let file = file.to_str().expect("a path");
         let import = ["key", "import", &key, "--from", file];
         let draft = ["--purpose", "decrypt", "--client", "client", "--order-out", &order];
-        ok(&cluster.operator(&[&import[..], &draft].concat()));
+        left_pending(&cluster.operator(&[&import[..], &draft].concat()));
         let command = [&import[..], &["--order", &order, "--yes"]].concat();
         let command = command.into_iter().map(str::to_owned).collect();
         (key, command)

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, eventually, ok, stderr};
+use quorate_tests::{Cluster, eventually, left_pending, left_unproven, ok, stderr};
 
 /// Runs an operator's command that must succeed; what it printed.
 fn done(cluster: &Cluster, args: &[&str]) -> String {
@@ -50,14 +50,24 @@ fn forked_chain_continues_after_operators_choose() {
     let file = |name: &str| cluster.home(name).to_str().unwrap().to_owned();
     let (one, two, end) = (file("one.order"), file("two.order"), file("end.order"));
     for (name, key, file) in [("one", identity(51), &one), ("two", identity(52), &two)] {
-        done(&cluster, &["--unproven", "client", "add", name, &key, "--order-out", file]);
+        left_pending(&cluster.operator(&[
+            "--unproven",
+            "client",
+            "add",
+            name,
+            &key,
+            "--order-out",
+            file,
+        ]));
     }
     cluster.stop(3);
     done(&cluster, &["order", "submit", &one]);
     cluster.stop_coordinator();
     cluster.start_node(3);
     let patience = std::time::Instant::now();
-    while !cluster.operator(&["--node", &nodes[2], "order", "submit", &two]).status.success() {
+    while !stderr(&cluster.operator(&["--node", &nodes[2], "order", "submit", &two]))
+        .contains("it is submitted")
+    {
         assert!(patience.elapsed().as_secs() < 20, "node 3 does not come back");
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
@@ -79,12 +89,12 @@ fn forked_chain_continues_after_operators_choose() {
     }
 
     // An operator sees what would be signed, then says which stays.
-    done(&cluster, &["order", "resolve", &one, &two, "--order-out", &end]);
+    left_pending(&cluster.operator(&["order", "resolve", &one, &two, "--order-out", &end]));
     let shown = done(&cluster, &["order", "show", &end]);
     assert!(shown.contains("RESOLVE FORK of the orders for policy and clients"), "{shown}");
     assert!(!shown.contains("WILL BE REFUSED"), "{shown}");
     done(&cluster, &["order", "submit", &end]);
-    done(&cluster, &["--unproven", "client", "add", "three", &three]);
+    left_unproven(&cluster.operator(&["--unproven", "client", "add", "three", &three]));
     let known = clients(&cluster, &nodes);
     assert_eq!(known, vec![["client", "one", "three"]; 3]);
     let listed = done(&cluster, &["order", "list"]);
@@ -109,11 +119,11 @@ fn split(cluster: &mut Cluster, commands: &[(&str, &str)]) {
     let file = |at: usize| cluster.home(&format!("{at}.order")).display().to_string();
     let files: Vec<String> = (0..commands.len()).map(file).collect();
     for ((first, _), file) in commands.iter().zip(&files) {
-        done(cluster, &words(&format!("{first} --order-out {file}")));
+        left_pending(&cluster.operator(&words(&format!("{first} --order-out {file}"))));
     }
     cluster.stop_coordinator();
     for file in &files {
-        done(cluster, &["--node", node, "order", "submit", file]);
+        left_pending(&cluster.operator(&["--node", node, "order", "submit", file]));
     }
     cluster.stop(5);
     cluster.start_coordinator();
@@ -176,12 +186,12 @@ fn tie(nodes: u16) {
     let create = "key create tied --purpose decrypt --client client --allow-absent 1 --yes";
     let files = ["first", "second"].map(|name| cluster.home(name).display().to_string());
     for file in &files {
-        done(cluster, &words(&format!("{create} --order-out {file}")));
+        left_pending(&cluster.operator(&words(&format!("{create} --order-out {file}"))));
     }
     cluster.stop_coordinator();
     (5..=nodes).for_each(|node| cluster.kill(node));
     for (node, file) in (1..=4).zip(files.iter().cycle()) {
-        done(cluster, &words(&format!("--node node-{node} order submit {file}")));
+        left_pending(&cluster.operator(&words(&format!("--node node-{node} order submit {file}"))));
     }
     cluster.start_coordinator();
     eventually("the nodes serve", || (1..=4).all(|node| cluster.is_serving(node)));
@@ -209,14 +219,14 @@ fn one_more_attempt_ends_any_split() {
     for (key, attempts) in splits {
         for attempt in 1..=attempts[4] {
             let line = format!("{} --order-out {}", create(key), file(cluster, key, attempt));
-            done(cluster, &words(&line));
+            left_pending(&cluster.operator(&words(&line)));
         }
     }
     cluster.stop_coordinator();
     for (key, attempts) in splits {
         for (node, attempt) in (1..).zip(attempts) {
             let line = format!("--node node-{node} order submit {}", file(cluster, key, attempt));
-            done(cluster, &words(&line));
+            left_pending(&cluster.operator(&words(&line)));
         }
     }
     cluster.start_coordinator();
@@ -246,7 +256,7 @@ fn attempts_on_other_nodes_never_replace_a_key() {
         )
     };
     let [second, third] = ["second", "third"].map(|name| cluster.home(name).display().to_string());
-    done(cluster, &words(&format!("{} --order-out {second}", create("3,4"))));
+    left_pending(&cluster.operator(&words(&format!("{} --order-out {second}", create("3,4")))));
     cluster.stop(5);
     done(cluster, &words(&create("1,2")));
     let sealed = cluster.quorate("client", &["encrypt", "--key", "z"], b"secret");
@@ -258,10 +268,10 @@ fn attempts_on_other_nodes_never_replace_a_key() {
     cluster.start_node(5);
     let at_five = |line: String| cluster.operator(&words(&format!("--node node-5 {line}")));
     eventually("node 5 takes the order", || {
-        at_five(format!("order submit {second}")).status.success()
+        at_five(format!("order submit {second}")).status.code() == Some(9)
     });
-    ok(&at_five(format!("{} --order-out {third}", create("3,4"))));
-    ok(&at_five(format!("order submit {third}")));
+    left_pending(&at_five(format!("{} --order-out {third}", create("3,4"))));
+    left_pending(&at_five(format!("order submit {third}")));
     (3..=4).for_each(|node| cluster.start_node(node));
     cluster.start_coordinator();
     eventually("three nodes serve", || {

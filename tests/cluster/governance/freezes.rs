@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, binary, json, ok, stderr};
+use quorate_tests::{Cluster, binary, json, left_pending_json, ok, stderr};
 use std::process::{Command, Output};
 
 fn refusal(output: &Output) -> String {
@@ -26,7 +26,7 @@ fn administer(cluster: &Cluster, node: u16, args: &[&str]) {
 fn one_person_freezes_and_a_quorum_decides() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     let client = ok(&cluster.client(&["client", "id"], b""));
-    let proposed = json(&cluster.operator(&[
+    let proposed = left_pending_json(&cluster.operator(&[
         "--output",
         "json",
         "key",
@@ -64,7 +64,8 @@ fn one_person_freezes_and_a_quorum_decides() {
     assert!(ok(&cluster.operator(&["key", "show", "demo"])).contains("FROZEN"));
     let listed = ok(&cluster.operator(&["key", "list"]));
     assert!(listed.contains(" frozen") && !listed.contains("active"), "{listed}");
-    let lift = json(&cluster.operator(&["--output", "json", "freeze", "lift", &order]));
+    let lift =
+        left_pending_json(&cluster.operator(&["--output", "json", "freeze", "lift", &order]));
     refusal(&cluster.decrypt(&sealed));
     approve(&cluster, &lift["order"]);
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
@@ -88,8 +89,14 @@ fn one_person_freezes_and_a_quorum_decides() {
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
 
     // A barred operator learns that nothing stops, also while a node is away.
-    let bar =
-        json(&cluster.operator(&["--output", "json", "freeze", "lift", "--bar", "operator-3"]));
+    let bar = left_pending_json(&cluster.operator(&[
+        "--output",
+        "json",
+        "freeze",
+        "lift",
+        "--bar",
+        "operator-3",
+    ]));
     approve(&cluster, &bar["order"]);
     cluster.kill(2);
     let void = cluster.quorate("operator-3", &["freeze", "all", "--reason", "again"], b"");

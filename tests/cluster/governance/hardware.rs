@@ -12,7 +12,7 @@ use quorate_crypto::{
     hash::Label,
     ssh::{strings, take_string},
 };
-use quorate_tests::{Cluster, binary, eventually, ok, repository};
+use quorate_tests::{Cluster, binary, eventually, left_pending, ok, repository};
 use quorate_types::{
     SignedOrder,
     armor::{self, Title},
@@ -61,7 +61,9 @@ fn operators_order_and_recover_with_ssh_keys() {
     assert!(!shown.contains(".ssh-"), "{shown}");
 
     // The identity file, as an earlier release would use it, adds nothing to Bob's signature.
-    ok(&desk.run(BOB, "key create other --purpose decrypt --client client --order-out other"));
+    left_pending(
+        &desk.run(BOB, "key create other --purpose decrypt --client client --order-out other"),
+    );
     assert_has(&ends(&desk.without_agent(ALICE, "order sign other --yes"), 1), "names no agent");
     sign_with_the_file(&cluster.home(ALICE), &desk.dir.join("other"));
     assert!(!desk.run(BOB, "order submit other").status.success());
@@ -69,8 +71,9 @@ fn operators_order_and_recover_with_ssh_keys() {
     assert!(keys.contains("files") && !keys.contains("other"), "{keys}");
 
     let custodians = appoint_custodians(&cluster);
-    ok(&desk.run(ALICE, &format!("{custodians} --order-out backups")));
-    for line in ["backup sign backups --yes", "backup submit backups", "backup fetch backup"] {
+    left_pending(&desk.run(ALICE, &format!("{custodians} --order-out backups")));
+    left_pending(&desk.run(BOB, "backup sign backups --yes"));
+    for line in ["backup submit backups", "backup fetch backup"] {
         ok(&desk.run(BOB, line));
     }
     wipe_servers(&mut cluster);
@@ -85,8 +88,8 @@ fn operators_order_and_recover_with_ssh_keys() {
     desk.roster(BOB, ALICE, &format!("replace {CAROL} dora/operator.card"));
     ok(&desk
         .run(CAROL, "operator keygen --dir dora --name dora --roster ../operator-1/roster.json"));
-    ok(&desk.without_agent(ALICE, "key disable files --order-out last"));
-    ok(&desk.run("desk/dora", "order sign last --yes"));
+    left_pending(&desk.without_agent(ALICE, "key disable files --order-out last"));
+    left_pending(&desk.run("desk/dora", "order sign last --yes"));
     ok(&desk.run("desk/dora", "order submit last"));
     ends(&cluster.decrypt(&ciphertext), 3);
 }
@@ -230,14 +233,16 @@ impl Desk {
     }
 
     fn order(&self, line: &str) {
-        ok(&self.run(ALICE, &format!("{line} --order-out order")));
-        ok(&self.run(BOB, "order sign order --yes"));
+        left_pending(&self.run(ALICE, &format!("{line} --order-out order")));
+        left_pending(&self.run(BOB, "order sign order --yes"));
         ok(&self.run(BOB, "order submit order"));
     }
 
     fn roster(&self, first: &str, second: &str, change: &str) {
-        ok(&self.run(first, &format!("cluster operator {change} --yes --roster-out next")));
-        ok(&self.run(second, "cluster sign next --yes"));
+        left_pending(
+            &self.run(first, &format!("cluster operator {change} --yes --roster-out next")),
+        );
+        left_pending(&self.run(second, "cluster sign next --yes"));
         ok(&self.run(second, "cluster submit next"));
         fs::remove_file(self.dir.join("next")).unwrap();
     }

@@ -5,7 +5,7 @@ mod feed;
 
 use crate::performance::scale::seed::seed;
 use quorate_crypto::IdentityKey;
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, json, left_pending, ok, stderr};
 use serde_json::{Value, json};
 use std::{
     io::{BufRead, BufReader},
@@ -80,14 +80,14 @@ fn daily_commands_read_no_orders_of_other_keys() {
 fn write(cluster: &Cluster, first: &str, line: &str) -> String {
     let file = cluster.home(&format!("{}.order", line.replace(' ', "_")));
     let file = file.to_str().unwrap().to_owned();
-    ok(&run(cluster, first, &format!("{line} --order-out {file}")));
+    left_pending(&run(cluster, first, &format!("{line} --order-out {file}")));
     file
 }
 
 /// Has the second operator sign and submit an order, and returns what that operator saw.
 fn finish(cluster: &Cluster, file: &str) -> String {
     let signed = run(cluster, "operator-2", &format!("order sign {file} --yes"));
-    ok(&signed);
+    left_pending(&signed);
     ok(&run(cluster, "operator-2", &format!("order submit {file}")));
     stderr(&signed)
 }

@@ -1,6 +1,6 @@
 //! Guards and reports count the nodes that hold a share and can serve it now.
 
-use quorate_tests::{Cluster, eventually, json, ok, reserved_address, stderr};
+use quorate_tests::{Cluster, eventually, json, left_pending, ok, reserved_address, stderr};
 use std::{
     fs,
     io::{Read, Write},
@@ -23,7 +23,7 @@ fn needed_holder_cannot_leave_by_mistake() {
     let card = cluster.new_node(2, "node-2b");
     let replace = format!("cluster replace 2 --node-file {}", card.display());
     let file = cluster.home("next-roster").display().to_string();
-    ok(&operator(&cluster, &format!("{replace} --roster-out {file}")));
+    left_pending(&operator(&cluster, &format!("{replace} --roster-out {file}")));
 
     cluster.kill(3);
     let (sign, submit) = (format!("cluster sign {file} --yes"), format!("cluster submit {file}"));

@@ -13,7 +13,7 @@ use quorate_rpc::{
         BoardRequest, ReadHistoryRequest, board_client::BoardClient, history_client::HistoryClient,
     },
 };
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, json, left_pending_json, ok, stderr};
 use quorate_types::Format;
 use serde_json::{Value, json};
 use std::{fs, process::Output};
@@ -29,9 +29,13 @@ fn report(cluster: &Cluster, line: &str) -> Value {
     json(&run(cluster, ALICE, &format!("--output json {line}")))
 }
 
+fn propose(cluster: &Cluster, line: &str) -> Value {
+    left_pending_json(&run(cluster, ALICE, &format!("--output json {line}")))
+}
+
 /// Has Alice propose a command, and Bob approve it.
 fn attempt(cluster: &Cluster, line: &str) -> Output {
-    let proposed = report(cluster, line);
+    let proposed = propose(cluster, line);
     run(cluster, BOB, &format!("order approve {} --yes", proposed["order"].as_str().unwrap()))
 }
 
@@ -129,7 +133,7 @@ fn a_rule_and_a_mandate_make_keys_hybrid() {
         &run(&cluster, "client", "key create shop/a --purpose decrypt --hybrid"),
         "makes no hybrid keys",
     );
-    let early = report(&cluster, "key create early --purpose decrypt --client client");
+    let early = propose(&cluster, "key create early --purpose decrypt --client client");
 
     has(&order(&cluster, "cluster hybrid --require"), "require hybrid keys");
     assert_eq!(report(&cluster, "cluster hybrid")["enforced_by"], json!([1, 2, 3]));

@@ -1,7 +1,7 @@
 //! Shares that move between real processes: under load, and while somebody is killed.
 
 use quorate_client::{Client, EncryptionContext};
-use quorate_tests::{Cluster, json, ok};
+use quorate_tests::{Cluster, json, left_pending, ok};
 use std::{
     sync::{
         Arc,
@@ -224,7 +224,7 @@ fn order_shows_joining_and_leaving_nodes_before_signing() {
     let order = order.to_str().expect("a path");
     let sign_and_submit = |signers: &[&str]| {
         for signer in signers {
-            ok(&cluster.quorate(signer, &["order", "sign", order, "--yes"], b""));
+            left_pending(&cluster.quorate(signer, &["order", "sign", order, "--yes"], b""));
         }
         ok(&cluster.quorate(signers[0], &["order", "submit", order], b""))
     };
@@ -239,12 +239,12 @@ fn order_shows_joining_and_leaving_nodes_before_signing() {
         "--order-out",
         order,
     ];
-    ok(&cluster.operator(&create));
+    left_pending(&cluster.operator(&create));
     sign_and_submit(&["operator-2"]);
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
 
     let to = ["share", "reshare", "demo", "--committee", "2,3,4,6", "--order-out", order];
-    ok(&cluster.operator(&to));
+    left_pending(&cluster.operator(&to));
     let shown = ok(&cluster.operator(&["order", "show", order]));
     assert!(shown.contains("MOVE THE SHARES of key demo"), "{shown}");
     let line = |name: &str| shown.lines().find(|l| l.contains(name)).unwrap_or_default();

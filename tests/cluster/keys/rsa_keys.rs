@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::operations::ecdsa::{fails, is_installed, run};
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, left_pending, ok};
 use std::io::{BufRead, BufReader};
 
 /// PKCS#1 v1.5 is deterministic, so the cluster must give the very bytes that OpenSSL gave.
@@ -128,7 +128,7 @@ fn generated_key_waits_for_the_second_operator() {
     let mut dealer = cluster.start_quorate("operator-1", &create);
     let mut lines = BufReader::new(dealer.stderr.take().unwrap()).lines().map(Result::unwrap);
     let id = lines.find_map(|line| Some(line.rsplit_once("order approve ")?.1.to_owned())).unwrap();
-    ok(&cluster.quorate("operator-2", &["order", "approve", &id, "--yes"], b""));
+    left_pending(&cluster.quorate("operator-2", &["order", "approve", &id, "--yes"], b""));
     let rest: Vec<String> = lines.collect();
     let output = dealer.wait_with_output().unwrap();
     assert!(output.status.success(), "{rest:?}");

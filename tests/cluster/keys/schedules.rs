@@ -1,6 +1,6 @@
 //! Schedules cover every version of a key, outlast rosters, and wait for retired members.
 
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, left_pending_json, ok, stderr};
 use serde_json::Value;
 use std::{
     process::Output,
@@ -109,7 +109,7 @@ fn schedule_covers_every_version_under_later_rosters() {
     let file = cluster.home("demo.order");
     let file = file.to_str().expect("a path");
     let write = ["--output", "json", "share", "schedule", "demo", "--order-out", file];
-    let written = json(&cluster.operator(&[&write[..], &HOURLY[..]].concat()));
+    let written = left_pending_json(&cluster.operator(&[&write[..], &HOURLY[..]].concat()));
     assert_eq!(written["files"][0], file, "{written}");
     for file in written["files"].as_array().expect("a list") {
         ok(&cluster.operator(&["order", "submit", file.as_str().expect("a path")]));

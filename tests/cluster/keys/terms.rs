@@ -8,7 +8,7 @@ mod outcomes;
 mod reviews;
 mod unfinished;
 
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, exited, json, left_pending, ok, stderr};
 use serde_json::{Value, json};
 use std::{process::Output, time::Duration};
 
@@ -34,7 +34,7 @@ fn said(output: &Output) -> String {
 #[track_caller]
 fn propose(cluster: &Cluster, line: &str) -> (String, String) {
     let proposed = run(cluster, ALICE, line);
-    let id = ok(&proposed).rsplit("order approve ").next().unwrap()[..16].to_owned();
+    let id = left_pending(&proposed).rsplit("order approve ").next().unwrap()[..16].to_owned();
     (said(&proposed), id)
 }
 
@@ -99,8 +99,8 @@ fn epochs(cluster: &Cluster, key: &str) -> Vec<Option<u64>> {
 fn refresh_by_rule(cluster: &Cluster) {
     let file = cluster.home("cluster.toml");
     std::fs::write(&file, "[rules]\nrefresh_every = \"6h\"\n").unwrap();
-    for operator in [ALICE, BOB] {
-        ok(&run(cluster, operator, &format!("apply {} --yes", file.display())));
+    for (operator, code) in [(ALICE, 9), (BOB, 0)] {
+        exited(&run(cluster, operator, &format!("apply {} --yes", file.display())), code);
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_crypto::{
     curve::{Curve, CurveSecret},
     frost,
 };
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, json, left_pending, ok, stderr};
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
@@ -200,17 +200,17 @@ fn same_command_finishes_a_killed_import() {
     ];
     let out = cluster.client(&draft, b"");
     assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
-    let text = ok(&cluster.client(&[&draft[..], &["--order-out", &order]].concat(), b""));
+    let text = left_pending(&cluster.client(&[&draft[..], &["--order-out", &order]].concat(), b""));
     assert!(text.contains("IMPORT KEY legacy version 1"), "{text}");
     let carry_out = ["key", "import", "legacy", "--from", &from, "--order", &order, "--yes"];
     let out = cluster.client(&carry_out, b"");
     assert!(stderr(&out).contains("0 of the 2 operators"), "{}", stderr(&out));
     for operator in ["operator-1", "operator-2"] {
-        ok(&cluster.quorate(operator, &["order", "sign", &order, "--yes"], b""));
+        left_pending(&cluster.quorate(operator, &["order", "sign", &order, "--yes"], b""));
     }
     // An operator can submit it; only the owner can deal.
     let out = cluster.operator(&["order", "submit", &order]);
-    ok(&out);
+    left_pending(&out);
     assert!(stderr(&out).contains("the key's owner can now import it"), "{}", stderr(&out));
     // Somebody else's home, or another key.
     let out = cluster.quorate("operator-1", &carry_out, b"");

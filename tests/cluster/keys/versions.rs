@@ -1,7 +1,7 @@
 //! Versions that are born by themselves, between real processes: at their dates, beside what
 //! operators do by hand, with a coordinator that has just started, until an order ends it.
 
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, left_pending, ok};
 use serde_json::Value;
 use std::{
     process::Output,
@@ -60,8 +60,9 @@ fn scheduled_and_manual_rotations_coexist() {
     // Who signs it sees which versions come when, for whom, and who could use them.
     let file = cluster.home("order");
     let file = file.to_str().expect("a path");
-    let text =
-        ok(&cluster.operator(&[&given[..], &["--times", "3", "--order-out", file]].concat()));
+    let text = left_pending(
+        &cluster.operator(&[&given[..], &["--times", "3", "--order-out", file]].concat()),
+    );
     assert!(text.contains("SCHEDULE VERSIONS 2 to 4 of key demo"), "{text}");
     let shown = ok(&cluster.operator(&["order", "show", file]));
     for line in [

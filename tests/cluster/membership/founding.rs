@@ -169,7 +169,7 @@ fn assert_later_operator_gets_the_settings(reader: &Reader) {
     );
     let settings = reader.must("bob", "cat later/quorate.toml");
     assert_eq!(settings, reader.must("alice", "cat .quorate/quorate.toml"));
-    ["strict = true", "threshold = 3"].iter().for_each(|line| assert_has(&settings, line));
+    assert_has(&settings, "threshold = 3");
 }
 
 /// Does what a daily job does.

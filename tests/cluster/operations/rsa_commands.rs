@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use crate::operations::ecdsa::{fails, is_installed, run};
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, json, left_pending, stderr};
 use serde_json::Value;
 use std::process::Output;
 
@@ -44,12 +44,12 @@ fn import_warns_owner_and_signers(cluster: &Cluster) {
     fails(cluster, import, 2, "for RSA-OAEP, say --purpose decrypt");
     fails(cluster, &format!("{import} --purpose decrypt --hybrid"), 2, "cannot be hybrid");
     fails(cluster, &format!("{import} --suite rsa-oaep-3072"), 2, "not rsa-oaep-3072");
-    let owner = run(cluster, &format!("{import} --suite rsa-2048 --purpose decrypt 2>&1"));
+    let owner = run(cluster, &format!("pending {import} --suite rsa-2048 --purpose decrypt 2>&1"));
     assert!(owner.contains("never used or certified for signing"), "{owner}");
     let pending = json(&quorate(cluster, "operator-2", "--output json order pending"));
     let id = pending[0]["id"].as_str().unwrap();
     let approval = quorate(cluster, "operator-2", &format!("order approve {id} --yes"));
-    ok(&approval);
+    left_pending(&approval);
     assert!(stderr(&approval).contains(CAN_SIGN), "{}", stderr(&approval));
     run(cluster, &format!("operator key import inbox --from old.key --order {id} --yes"));
     fails(
@@ -65,7 +65,8 @@ fn conditions_are_warned_of(cluster: &Cluster) {
         ("grant inbox --client client --context app=crm", "open every ciphertext"),
         ("require-approval inbox --approver operator-3", "cannot restrict which"),
     ] {
-        let output = run(cluster, &format!("operator key {line} --order-out unsigned.order 2>&1"));
+        let output =
+            run(cluster, &format!("pending operator key {line} --order-out unsigned.order 2>&1"));
         assert!(output.contains(warning), "{output}");
         run(cluster, "rm unsigned.order");
     }

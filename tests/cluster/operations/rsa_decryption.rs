@@ -119,7 +119,7 @@ fn one_modulus_never_has_both_purposes() {
         &cluster,
         &format!(
             "openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:2048 -out both.key
-            {import} early --purpose decrypt --order-out early.order
+            pending {import} early --purpose decrypt --order-out early.order
             {import} signer --purpose sign"
         ),
     );
@@ -156,7 +156,7 @@ fn twin_is_refused_without_a_listed_import_order() {
         &cluster,
         &format!(
             "openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:2048 -out both.key
-            {import} early --purpose decrypt {on} 1,2 --order-out early.order
+            pending {import} early --purpose decrypt {on} 1,2 --order-out early.order
             {import} signer --purpose sign {on} 1,2"
         ),
     );

@@ -14,7 +14,7 @@ mod renewal;
 mod restore;
 pub(crate) mod seed;
 
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, left_pending, ok, stderr};
 use rustix::process::Pid;
 use serde_json::Value;
 use std::{process::Output, time::Instant};
@@ -29,7 +29,7 @@ fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
 
 /// Has the first operator propose an order, and the second approve it.
 fn agree(cluster: &Cluster, line: &str) -> Output {
-    let proposed = ok(&run(cluster, "operator-1", line));
+    let proposed = left_pending(&run(cluster, "operator-1", line));
     let (_, id) = proposed.rsplit_once("quorate order approve ").unwrap();
     let id = id.split_whitespace().next().unwrap();
     run(cluster, "operator-2", &format!("order approve {id} --yes"))

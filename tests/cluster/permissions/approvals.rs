@@ -8,7 +8,7 @@ use quorate_client::{
     ecdsa::Input,
     operator::{Operator, Via},
 };
-use quorate_tests::{Cluster, json, ok, run, stderr};
+use quorate_tests::{Cluster, exited, json, ok, run, stderr};
 use std::{process::Output, sync::Arc, time::Duration};
 
 const ASK: [&str; 4] = ["--ask-approval", "ticket 7", "--approval-wait", "0s"];
@@ -30,9 +30,9 @@ fn pending(cluster: &Cluster) -> String {
 }
 
 /// Approves that entry, and returns what the approver has read.
-fn approve(cluster: &Cluster, home: &str) -> String {
+fn approve(cluster: &Cluster, home: &str, code: i32) -> String {
     let output = cluster.quorate(home, &["order", "approve", &pending(cluster), "--yes"], b"");
-    ok(&output);
+    exited(&output, code);
     stderr(&output)
 }
 
@@ -82,10 +82,10 @@ fn commands_ask_and_approve(cluster: &Cluster) {
     let decrypt = || cluster.client(&[&["decrypt"][..], &ASK].concat(), &sealed);
     let asked = refusal(&decrypt());
     let digest = asked.split("SHA-256 ").nth(1).unwrap().lines().next().unwrap();
-    let read = approve(cluster, "bob");
+    let read = approve(cluster, "bob", 9);
     assert!(["client client", "ticket 7", digest].iter().all(|text| read.contains(text)), "{read}");
     assert!(refusal(&decrypt()).contains("too few approvers"));
-    approve(cluster, "operator-1");
+    approve(cluster, "operator-1", 0);
     assert_eq!(ok(&decrypt()), "secret");
     let log = operator(cluster, "audit query --key payroll");
     assert!(log.contains(r#"quorate.approved-by="bob+operator-1""#), "{log}");
@@ -94,7 +94,7 @@ fn commands_ask_and_approve(cluster: &Cluster) {
 
     let sign = || cluster.client(&[&["sign", "--key", "release"][..], &ASK].concat(), b"v1\x1b[2J");
     refusal(&sign());
-    let read = approve(cluster, "bob");
+    let read = approve(cluster, "bob", 0);
     assert!(read.contains(r#""v1\x1b[2J""#), "{read}");
     ok(&sign());
 }

@@ -20,7 +20,7 @@ use quorate_rpc::{
         shares_client::SharesClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
     },
 };
-use quorate_tests::{Cluster, stock};
+use quorate_tests::{Cluster, exited, left_pending, stock};
 use quorate_types::{
     CoordinatorEntry, EncryptionContext, Endpoint, Fingerprint, Format, Hash, KeyVersion, Millis,
     Operation, Pass, RefusalReason, RequestHead, RequestId, SignedRefusal, keyfile,
@@ -750,9 +750,9 @@ fn a_stranger_imports_the_key_that_it_owns() {
     let (key, paper) = (cluster.home("owner").join("scalar"), cluster.home("owner").join("order"));
     fs::write(&key, format!("05{:062}", 0)).unwrap();
     let (key, paper) = (key.to_str().unwrap(), paper.to_str().unwrap());
-    let run = |args: &[&str]| {
+    let run = |args: &[&str], code| {
         let out = cluster.quorate("owner", args, b"");
-        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        exited(&out, code);
     };
     let import = [
         "key",
@@ -765,9 +765,9 @@ fn a_stranger_imports_the_key_that_it_owns() {
         "--purpose=decrypt",
         "--no-client",
     ];
-    run(&[&import[..], &["--order-out", paper]].concat());
-    order(&cluster, &["order", "sign", paper, "--yes"]);
-    run(&["key", "import", OWN, "--from", key, "--order", paper, "--yes"]);
+    run(&[&import[..], &["--order-out", paper]].concat(), 9);
+    left_pending(&cluster.operator(&["order", "sign", paper, "--yes"]));
+    run(&["key", "import", OWN, "--from", key, "--order", paper, "--yes"], 0);
     order(&cluster, &["key", "grant", OWN, "--client", "client"]);
     let sealed = cluster.encrypt(OWN, b"under an old key");
     assert_eq!(cluster.decrypt(&sealed).stdout, b"under an old key");

@@ -4,7 +4,7 @@
 
 mod upgrade;
 
-use quorate_tests::{Cluster, binary, json, ok, stderr};
+use quorate_tests::{Cluster, binary, json, left_pending, left_pending_json, ok, stderr};
 use serde_json::{Value, json};
 use std::{
     process::{Command, Output},
@@ -24,9 +24,13 @@ fn report(cluster: &Cluster, line: &str) -> Value {
     json(&run(cluster, ALICE, &format!("--output json {line}")))
 }
 
+fn propose(cluster: &Cluster, line: &str) -> Value {
+    left_pending_json(&run(cluster, ALICE, &format!("--output json {line}")))
+}
+
 /// Has Alice propose a command, and Bob approve it.
 fn order(cluster: &Cluster, line: &str) -> Output {
-    let proposed = report(cluster, line);
+    let proposed = propose(cluster, line);
     run(cluster, BOB, &format!("order approve {} --yes", proposed["order"].as_str().unwrap()))
 }
 
@@ -52,7 +56,7 @@ fn keys_need_their_owner() {
     let mut cluster = Cluster::of(6).threshold(4).operators(3).start();
     ok(&order(&cluster, "key create old --purpose decrypt --threshold 3 --client client"));
     let early =
-        report(&cluster, "key create early --purpose decrypt --threshold 3 --client client");
+        propose(&cluster, "key create early --purpose decrypt --threshold 3 --client client");
     let too_low = run(&cluster, ALICE, "cluster owner --own 1,2,3 --threshold 3");
     fails(&too_low, "the least threshold that keeps it is 4");
     let approved = order(&cluster, "cluster owner --own node-1,node-2,3");
@@ -108,11 +112,15 @@ fn unfinished_move_cannot_be_hidden() {
     let file = cluster.home("move.order");
     let (file, owners) =
         (file.display(), |cluster: &Cluster| run(cluster, "client", "--direct who-owns k"));
-    ok(&run(&cluster, ALICE, &format!("share reshare k --threshold 2 --order-out {file}")));
+    left_pending(&run(
+        &cluster,
+        ALICE,
+        &format!("share reshare k --threshold 2 --order-out {file}"),
+    ));
     ok(&run(&cluster, ALICE, "cluster owner --own 1,2"));
     cluster.stop_coordinator();
     has(&ok(&owners(&cluster)), "since its creation");
-    ok(&run(&cluster, ALICE, &format!("--node node-2 order submit {file}")));
+    left_pending(&run(&cluster, ALICE, &format!("--node node-2 order submit {file}")));
     has(&ok(&owners(&cluster)), "providers could have kept it");
 }
 

@@ -293,7 +293,7 @@ fn create_rsa(cluster: &Cluster) {
     let mut said = BufReader::new(alice.stderr.take().unwrap()).lines().map(Result::unwrap);
     let proposal = |line: String| Some(line.split_once("quorate order approve ")?.1.to_owned());
     let id = said.find_map(proposal).expect("alice proposes the key");
-    ok(&quorate(cluster, BOB, &format!("order approve {id} --yes")));
+    left_pending(&quorate(cluster, BOB, &format!("order approve {id} --yes")));
     let rest: Vec<String> = said.collect();
     assert!(alice.wait_with_output().unwrap().status.success(), "{rest:?}");
 }

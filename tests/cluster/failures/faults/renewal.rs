@@ -245,7 +245,8 @@ impl Trial<'_> {
             }
             self.watch();
             let output = running.join().unwrap();
-            if output.status.success() {
+            // Alice's signature is only the first of two.
+            if output.status.code() == Some(if home == ALICE { 9 } else { 0 }) {
                 return output;
             }
             let said = stderr(&output);

@@ -2,7 +2,7 @@
 
 use super::{Watcher, ask, events, public, run};
 use crate::disasters::recovery::appoint_custodians;
-use quorate_tests::{Cluster, ok, stderr};
+use quorate_tests::{Cluster, exited, ok, stderr};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -46,14 +46,13 @@ fn every_kind_is_listed_shown_exported_and_flagged() {
     pending_revocation_is_a_warning(&cluster);
 
     cluster.kill(3);
-    let listed = ask(&cluster, "order list --all-kinds");
+    let listed = ask(&cluster, "order list");
     for (id, kind, stage) in &expected {
         let shown = ask(&cluster, &format!("order show {id}"));
         assert_eq!((&shown["kind"], &shown["stage"]), (&json!(kind), &json!(stage)), "{shown}");
         assert!(is_named(&shown["hash"], id) && listed.as_array().unwrap().contains(&shown));
         assert!(exported.iter().any(|event| is_named(&event["id"], id) && event["event"] == *kind));
     }
-    assert_eq!(ask(&cluster, "order list").as_array().unwrap().len(), 3, "two clients and a key");
     let about_key = run(&cluster, "operator-1", "order list --key demo");
     let text = ok(&about_key);
     assert!(text.contains(&key[..8]) && text.contains("lift freeze") && !text.contains("shop/"));
@@ -116,7 +115,9 @@ fn pending_revocation_is_a_warning(cluster: &Cluster) {
 }
 
 fn propose(cluster: &Cluster, line: &str) -> String {
-    let proposed = ok(&run(cluster, "operator-1", line));
+    // A freeze is in effect with one signature.
+    let code = if line.starts_with("freeze key") { 0 } else { 9 };
+    let proposed = exited(&run(cluster, "operator-1", line), code);
     let (_, rest) = proposed.rsplit_once("quorate order approve ").unwrap();
     rest.chars().take_while(char::is_ascii_hexdigit).collect()
 }

@@ -1,6 +1,7 @@
 //! A repair or a drain fails if its target gets no share, whoever submits it.
 
 use super::*;
+use quorate_tests::left_pending;
 
 #[test]
 #[ignore = "long"]
@@ -34,12 +35,12 @@ fn missed_target_fails_for_every_submitter() {
     );
 
     let files = cluster.home("repair").display().to_string();
-    ok(&run(
+    left_pending(&run(
         &cluster,
         ALICE,
         &format!("share repair 5 --allow-absent-once 1 --yes --order-out {files}"),
     ));
-    ok(&run(&cluster, BOB, &format!("order sign {files} --yes")));
+    left_pending(&run(&cluster, BOB, &format!("order sign {files} --yes")));
     // The second run finds the orders carried out, and the node still without shares.
     (0..2).for_each(|_| {
         fails(&run(&cluster, BOB, &format!("order submit {files}")), "node-5 is NOT repaired")

@@ -1,6 +1,7 @@
 //! Author and signers learn whether a key will work, under all its requirements.
 
 use super::*;
+use quorate_tests::left_pending;
 
 /// Checks that the author and the next signer of a command are warned. Returns the proposal's ID.
 #[track_caller]
@@ -33,8 +34,8 @@ fn reviews_status_and_doctor_know_of_canaries() {
     let ada = made.split_whitespace().find(|word| word.starts_with("ada=")).unwrap();
     for node in 1..=2 {
         let file = cluster.home(&format!("{node}.canary")).display().to_string();
-        ok(&run(cluster, ALICE, &format!("canary appoint {node} {ada} --out {file}")));
-        ok(&run(cluster, BOB, &format!("canary approve {file} --yes")));
+        left_pending(&run(cluster, ALICE, &format!("canary appoint {node} {ada} --out {file}")));
+        left_pending(&run(cluster, BOB, &format!("canary approve {file} --yes")));
         ok(&run(cluster, BOB, &format!("canary submit {file}")));
         ok(&run(cluster, "ada", &format!("canary sign {node} --yes")));
     }

@@ -39,7 +39,7 @@ fn earlier_operator_signs_a_founding_without_waivers() {
     let (mut room, host, text) = join(&mut team);
     assert!(!text.contains("release ="), "that release refuses an unknown setting");
     team.join_all(&NODES);
-    team.until_shown("alice", "later operators set strict = true by hand");
+    team.until_shown("alice", "later homes get no default threshold");
     let draft = runtime.block_on(room.letter(host, "signed")).unwrap();
     let mut signed = Signed::unsigned(SignedRoster::from_bytes(&draft).unwrap().0.body);
     let (roster, cluster) = (Roster::from_bytes(&signed.body).unwrap(), fingerprint(&signed.body));
@@ -61,6 +61,6 @@ fn earlier_operator_signs_a_founding_without_waivers() {
     assert!(!team.screens["alice"].contains("Code of"));
     assert_has(
         &fs::read_to_string(team.file("alice", "home/quorate.toml")).unwrap(),
-        "strict = true",
+        "threshold = ",
     );
 }

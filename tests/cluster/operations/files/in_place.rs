@@ -223,7 +223,9 @@ pub(super) fn failed_commands_leave_their_input(cluster: &Cluster) {
     assert!(stderr(&identity).contains("is an input"), "{}", stderr(&identity));
 
     // An order is signed inside its mail.
-    ok(&folder.run("op key disable d --order-out o && (echo Hi; cat o; echo Bob) > f"));
-    let signed = ok(&folder.run("op order sign f --yes >/dev/null && op order show f >&2; cat f"));
+    ok(&folder.run("op key disable d --order-out o; [ $? = 9 ] && (echo Hi; cat o; echo Bob) > f"));
+    let signed =
+        ok(&folder
+            .run("op order sign f --yes >/dev/null; [ $? = 9 ] && op order show f >&2; cat f"));
     assert!(signed.starts_with("Hi\n-----BEGIN") && signed.ends_with("-----\nBob\n"), "{signed}");
 }

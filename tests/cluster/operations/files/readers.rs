@@ -1,7 +1,7 @@
 //! A replaced file keeps its readers: its owner, group, mode and ACL.
 
 use super::Folder;
-use quorate_tests::{Cluster, ok, stderr};
+use quorate_tests::{Cluster, exited, ok, stderr};
 use rustix::fs::{XattrFlags, getxattr, setxattr};
 use std::{
     fs::{self, Permissions},
@@ -22,8 +22,10 @@ pub(super) fn replaced_files_keep_their_readers(cluster: &Cluster) {
         .unwrap();
     for (name, path) in [("listed", &listed), ("plain", &plain)] {
         let before = readers(path);
-        for command in ["q decrypt sealed --out", "op key disable demo --order-out"] {
-            ok(&folder.run(&format!("{command} {name}")));
+        for (command, code) in
+            [("q decrypt sealed --out", 0), ("op key disable demo --order-out", 9)]
+        {
+            exited(&folder.run(&format!("{command} {name}")), code);
             assert_eq!(readers(path), before, "{command} {name}");
         }
     }

@@ -3,7 +3,7 @@
 use super::{ask, renewal::processor_seconds, seeded, setting};
 use crate::membership::renewal::{administer, prepare};
 use quorate_client::{Operator, observe::Scope, operator::Via};
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, left_pending, ok, stderr};
 use std::{process::Output, time::Instant};
 
 fn run(cluster: &Cluster, line: &str) -> Output {
@@ -52,9 +52,9 @@ fn plan_reads_no_superseded_order_and_sees_a_fork_among_them() {
 
     // Node 4 alone takes one refresh, and the others take two, of which they list the second.
     let rival = cluster.home("rival.order").display().to_string();
-    ok(&run(cluster, &format!("share refresh rotating --order-out {rival}")));
+    left_pending(&run(cluster, &format!("share refresh rotating --order-out {rival}")));
     cluster.stop_coordinator();
-    ok(&run(cluster, &format!("--node node-4 order submit {rival}")));
+    left_pending(&run(cluster, &format!("--node node-4 order submit {rival}")));
     cluster.stop(4);
     cluster.start_coordinator();
     eventually("the coordinator answers", || run(cluster, "key list").status.success());

@@ -1,7 +1,7 @@
 //! A drain of many versions under one cooling-off.
 
 use super::{agree, ask, renewal::cost, run, setting, with_keys};
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, left_pending, ok, stderr};
 use std::{
     thread::sleep,
     time::{Duration, Instant},
@@ -37,9 +37,9 @@ fn announce(keys: u64, wait: u64) -> Cluster {
     ok(&agree(&cluster, &format!("cooling-off set {wait}s")));
     let dir = cluster.home("drain").display().to_string();
     let draft = format!("share drain 3 --to 4 --acknowledge-fragile --order-out {dir}");
-    cost(&cluster, "share drain", || _ = ok(&run(&cluster, "operator-1", &draft)));
+    cost(&cluster, "share drain", || _ = left_pending(&run(&cluster, "operator-1", &draft)));
     let sign = format!("order sign {dir} --yes");
-    cost(&cluster, "order sign", || _ = ok(&run(&cluster, "operator-2", &sign)));
+    cost(&cluster, "order sign", || _ = left_pending(&run(&cluster, "operator-2", &sign)));
     cost(&cluster, "order submit", || {
         let submitted = run(&cluster, "operator-2", &format!("order submit {dir}"));
         let text = stderr(&submitted);

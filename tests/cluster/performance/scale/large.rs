@@ -5,7 +5,7 @@ use crate::{
     disasters::recovery::{RESTORE_TOGETHER, Reader, appoint_custodians, file, wipe_servers},
     membership::renewal::{administer, prepare},
 };
-use quorate_tests::{Cluster, binary, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, binary, eventually, json, left_pending, ok, stderr};
 use std::{
     collections::BTreeMap,
     fs,
@@ -55,7 +55,7 @@ fn renew(cluster: &Cluster) {
     ok(&agree(cluster, "cooling-off set 3s"));
     let (card, code) = prepare(cluster, 1);
     let consent = format!("{code} --yes --accept-no-spare");
-    ok(&run(cluster, "operator-1", &format!("cluster renew {card} {consent}")));
+    left_pending(&run(cluster, "operator-1", &format!("cluster renew {card} {consent}")));
     let announced = run(cluster, "operator-2", &format!("cluster renew {consent}"));
     assert_eq!(announced.status.code(), Some(8), "{}", stderr(&announced));
     let finish = "--output json cluster renew --yes --accept-no-spare";
