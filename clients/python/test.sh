@@ -37,7 +37,7 @@ ruff format --check "${sources[@]}"
 mypy --cache-dir "$work/mypy-gateway" --ignore-missing-imports --no-namespace-packages ../gateway
 
 # The tests with a real cluster often wait, so the others run beside them.
-real=(tests/test_{application,arguments,cluster,look_ups,losses,native,oaep_cluster,processes,readme}.py) status=0
+real=(tests/test_{application,arguments,cluster,look_ups,losses,native,oaep_cluster,processes,readme,versions}.py) status=0
 "${pytest[@]}" "${real[@]}" >"$work/log" 2>&1 &
 mypy --cache-dir "$work/mypy" && "${pytest[@]}" "${real[@]/#/--ignore=}" || status=$?
 MYPYPATH=src mypy --cache-dir "$work/mypy" examples/columns/{columns,demo,test_columns}.py || status=$?

@@ -130,8 +130,8 @@ def test_command_requires_a_key(cluster: RealCluster, records: bytes) -> None:
         done = subprocess.run(command, input=records, capture_output=True, check=False)
         return done.returncode, done.stdout
 
-    assert run("decrypt", "--require-key=rows") == (0, SECRET)
-    assert run("decrypt", "--require-key=demo") == (5, b"")
+    assert run("decrypt", "--key=rows") == (0, SECRET)
+    assert run("decrypt", "--key=demo") == (5, b"")
     assert run("reencrypt", "--key=demo", "--require-key=demo") == (5, b"")
 
 

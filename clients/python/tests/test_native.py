@@ -200,8 +200,8 @@ def test_data_keys_and_secrets_of_records_match_single_calls(client: Client, eac
     opened = [client.unwrap_data_key(one.wrapped, row[1]) for one, row in zip(made, rows, strict=True)]
     assert opened == [one.plaintext for one in made] and len(set(opened)) == 4
     inputs = [("ids", b"a", None), ("ids", b"b", None), ("ids", b"a", {"row": "1"})]
-    derived = [client.derive(*item) for item in inputs]
-    assert each("derive", [*inputs, (*inputs[2], 1), (*inputs[0], None)]) == [*derived, *derived[::-2]]
+    derived = [client.derive(*item, version=1) for item in inputs]
+    assert each("derive", [(*item, version) for version in (1, "newest") for item in inputs]) == derived * 2
 
 
 def test_bad_records_fail_alone(client: Client, each: Each, tenant_key: str) -> None:
@@ -239,11 +239,13 @@ def test_bad_records_fail_alone(client: Client, each: Each, tenant_key: str) -> 
         "data_key": [(("ids", a), WrongPurposeError), (("vault", a), DataKey), ((7, a), InvalidError)],
         "derive": [
             (("ids", b"a", a, 2), UnknownKeyError),
+            (("ids", b"a", a), InvalidError),
+            (("ids", b"a", a, None), InvalidError),
             (("ids", b"a", a, 0), InvalidError),
             (("ids", b"a", a, "1"), InvalidError),
             (("ids", b"a", a, 1.5), InvalidError),
             (("ids", b"a", a, 1.0), bytes),
-            (("demo", b"a", a), WrongPurposeError),
+            (("demo", b"a", a, 1), WrongPurposeError),
         ],
     }
     results = {name: each(name, [item for item, _ in rows]) for name, rows in cases.items()}

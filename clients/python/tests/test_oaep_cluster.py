@@ -49,6 +49,7 @@ def test_quorum_decrypts_what_openssl_encrypts(client: Client, private: RSAPriva
         sealed = private.public_key().encrypt(bytes(length), in_openssl(oaep))
         plaintext, report = client.decrypt_oaep_with_report("inbox", sealed, oaep=oaep, version=1)
         assert (plaintext, len(report.nodes), report.liars) == (bytes(length), 3, [])
+        assert client.decrypt_oaep("inbox", sealed, oaep=oaep) == plaintext
 
 
 @on_native
