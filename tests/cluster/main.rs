@@ -109,6 +109,7 @@ mod operations {
     pub(crate) mod rsa_signing;
     mod sign;
     mod signers;
+    mod versions;
     mod wrap;
 }
 

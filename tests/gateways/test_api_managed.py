@@ -256,8 +256,8 @@ def test_every_use_carries_claims_and_approval(api: Api, cluster: Cluster) -> No
         "DecryptBatch": {"ciphertexts": [ciphertext]},
         "Unwrap": wrap | {"wrapped": call("Wrap", **wrap).wrapped, "version": 1},
         "SignBatch": sign | {"messages": [b"a"]},
-        "Derive": derive | {"input": b"a"},
-        "DeriveBatch": derive | {"inputs": [b"a"]},
+        "Derive": derive | {"input": b"a", "version": 1},
+        "DeriveBatch": derive | {"inputs": [b"a"], "version": 1},
     }
     for key in keys.values():
         cluster.grant(key, "--claim=caller.user=ada")

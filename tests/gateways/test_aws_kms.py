@@ -259,7 +259,10 @@ def test_stored_values_follow_a_rotation(kms: Any, cluster: Cluster, tmp_path: P
     cluster.rotate(key)
     cluster.rotate(request["KeyId"])
 
-    eventually(lambda: outcome(kms.verify_mac, **request, Mac=made["Mac"]) == "KMSInvalidMacException")
+    eventually(lambda: kms.generate_mac(**request)["KeyId"] != made["KeyId"])
+    assert kms.verify_mac(**request, Mac=made["Mac"])["KeyId"] == made["KeyId"]
+    newest = request | {"KeyId": kms.generate_mac(**request)["KeyId"]}
+    assert outcome(kms.verify_mac, **newest, Mac=made["Mac"]) == "KMSInvalidMacException"
     assert kms.verify_mac(**request | {"KeyId": made["KeyId"]}, Mac=made["Mac"])["MacValid"]
     eventually(lambda: kms.list_key_rotations(KeyId=key)["Rotations"] != [])
     moved = kms.re_encrypt(CiphertextBlob=blob, DestinationKeyId=key)["CiphertextBlob"]

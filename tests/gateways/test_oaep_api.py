@@ -76,9 +76,9 @@ def test_every_hash_and_version_decrypts(call: Caller, versions: tuple, protocol
         ours = call("EncryptOaep", key=KEY, version=1, plaintext=b"a", **choice).ciphertext
         assert call("DecryptOaep", key=KEY, version=1, ciphertext=ours, **choice).plaintext == b"a"
         assert refusal(call, "EncryptOaep", key=KEY, plaintext=longest + b"a", **choice).error == "invalid"
-    assert (
-        call("DecryptOaep", key=KEY, version=1, ciphertext=versions[0].encrypt(b"", padding())).version == 1
-    )
+    for version in (0, 1):
+        old = versions[0].encrypt(b"", padding())
+        assert call("DecryptOaep", key=KEY, version=version, ciphertext=old).version == 1
 
 
 def test_public_keys_are_listed_by_version(call: Caller, versions: tuple) -> None:
@@ -94,8 +94,12 @@ def test_public_keys_are_listed_by_version(call: Caller, versions: tuple) -> Non
 
 def test_bad_ciphertexts_get_one_error(call: Caller, versions: tuple) -> None:
     refusals = {
-        refusal(call, "DecryptOaep", key=KEY, ciphertext=bad).args for bad in bad_ciphertexts(*versions)
+        refusal(call, "DecryptOaep", key=KEY, version=2, ciphertext=bad).args
+        for bad in bad_ciphertexts(*versions)
     }
+    # The last one opens under the first version.
+    for bad in bad_ciphertexts(*versions)[:-1]:
+        refusals.add(refusal(call, "DecryptOaep", key=KEY, ciphertext=bad).args)
     assert [error for error, *_ in refusals] == ["bad_ciphertext"]
 
 
@@ -138,12 +142,13 @@ def test_grants_approvals_and_states_apply(call: Caller, cluster: Cluster) -> No
     key = "api-oaep-guarded"
     public = create_key(cluster, key)
     ciphertext, other = (public.encrypt(b"secret", padding()) for _ in range(2))
-    terms = {"key": key, "context": {"app": "mail"}, "claims": {"user": "ada"}}
+    terms = {"key": key, "version": 1, "context": {"app": "mail"}, "claims": {"user": "ada"}}
     decrypt = functools.partial(call, "DecryptOaep", ciphertext=ciphertext, **terms)
     cluster.grant(key, "--claim=caller.user=ada", "--context=app=mail")
     assert [refusal(decrypt, **{field: {}}).error for field in ("claims", "context")] == ["denied"] * 2
     cluster.operator("key", "require-approval", key, "--approver=operator-1")
     assert refusal(decrypt).state == "required"
+    assert refusal(decrypt, version=0, approval={"reason": "read it"}).error == "invalid"
     asked = refusal(decrypt, approval={"reason": "read it"})
     seen = call("GetApproval", id=asked.id)
     assert (seen.operation, seen.digests) == ("decrypt", [hashlib.sha256(ciphertext).hexdigest()])

@@ -297,7 +297,7 @@ def test_old_versions_decrypt_until_they_are_disabled(cluster: Cluster, kms: Any
 
 
 @pytest.mark.large
-def test_a_name_tries_four_enabled_versions(cluster: Cluster, kms: Any) -> None:
+def test_a_name_tries_all_enabled_versions(cluster: Cluster, kms: Any) -> None:
     name = "old-oaep"
     cluster.operator("key", "create", name, "--suite=rsa-oaep-2048", "--client=client")
     old = kms.encrypt(KeyId=name, Plaintext=SECRET, **SHA_256)
@@ -305,8 +305,7 @@ def test_a_name_tries_four_enabled_versions(cluster: Cluster, kms: Any) -> None:
     for _ in range(4):
         cluster.rotate(name)
     kms.get_public_key(KeyId=name)
-    assert refusal(kms.decrypt, KeyId=name, **blob).startswith("InvalidCiphertextException")
-    assert kms.decrypt(KeyId=old["KeyId"], **blob)["Plaintext"] == SECRET
+    assert kms.decrypt(KeyId=name, **blob)["KeyId"] == old["KeyId"]
     cluster.operator("key", "disable", name, "--version=3")
     assert eventually(lambda: kms.decrypt(KeyId=name, **blob))["Plaintext"] == SECRET
 

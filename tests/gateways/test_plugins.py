@@ -247,7 +247,7 @@ def test_cosign_signs_with_a_quorum(cluster: Cluster) -> None:
     run(*verify, "--bundle=first.json", "--key=key.pem")
     run(*verify, "--bundle=first.json", f"{reference}@1")
     with pytest.raises(RuntimeError, match="verification failed"):
-        run(*verify, "--bundle=first.json", reference)
+        run(*verify, "--bundle=first.json", f"{reference}@2")
 
 
 @pytest.mark.usefixtures("curve_keys")
@@ -347,10 +347,12 @@ def test_sigstore_plugin_honours_hash_version_and_state(cluster: Cluster) -> Non
     first = {"rpcOptions": {"keyVersion": "1"}}
     assert plugin_call(key, "publicKey", publicKeyOptions=first) == public != plugin_call(key, "publicKey")
     assert plugin_call(key, "verifySignature", b"release", verifyOptions=first, **signed) == {}
+    assert plugin_call(key, "verifySignature", b"release", **signed) == {}
     assert "keyVersion 1" in plugin_call(f"{key}@2", "publicKey", publicKeyOptions=first)
     cluster.operator("key", "disable", key, "--version=1")
     assert "is disabled" in plugin_call(f"{key}@1", "publicKey")
     assert "is disabled" in plugin_call(f"{key}@1", "verifySignature", b"release", **signed)
+    assert "is disabled" in plugin_call(key, "verifySignature", b"release", **signed)
     second = plugin_call(key, "signMessage", signOptions=unhashed)
     cluster.operator("key", "ungrant", key, "--client=client")
     assert plugin_call(key, "verifySignature", b"release", **second) == {}

@@ -84,8 +84,8 @@ def test_derived_secrets_stay_the_same(launch: Launcher) -> None:
     secret = reader.follow(tutorial)
     reader.rotate()
     assert reader.follow(tutorial) == reader.follow(guide) == secret
-    unversioned = ("derive", "--key", reader.key, "--encoding=hex")
-    assert launch.cluster.client(*unversioned, stdin=b"alice@example.org") != secret
+    newest = ("derive", "--key", reader.key, "--key-version=newest", "--encoding=hex")
+    assert launch.cluster.client(*newest, stdin=b"alice@example.org") != secret
 
 
 @pytest.mark.parametrize(

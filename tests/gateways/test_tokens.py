@@ -81,6 +81,10 @@ def test_token_keeps_its_claims_and_names_ed25519(cluster: Cluster) -> None:
         ("--alg=ES256", claims, "EdDSA or Ed25519"),
         ("--expires=1m", claims, "remove them"),
         ("--expires=1m", b"[]", "no JSON object"),
+        ("--typ=JWT", b'{"exp": null}', "exp is no number"),
+        ("--typ=other", b'{"exp": "1800000000"}', "exp is no number"),
+        ("--typ=JWT", b'{"exp": 1800000000000}', "exp is too large"),
+        ("--expires=1m", b'{"nbf": 1800000000000}', "nbf is too large"),
     ):
         with pytest.raises(RuntimeError, match=refusal):
             cluster.client("jwt", "--key", key, option, stdin=text)

@@ -215,7 +215,7 @@ def test_stored_values_need_no_gateway(cluster: Cluster, transit: Transit) -> No
     key = cluster.create_key("derive")
     message = bytes(100_000)
     mac = transit.write(f"hmac/{key}", input=b64(message))["hmac"]
-    options = (f"--key={key}", "--context=transit.hmac=sha2-256", "--encoding=hex")
+    options = (f"--key={key}", "--key-version=1", "--context=transit.hmac=sha2-256", "--encoding=hex")
     derived = cluster.client("derive", *options, stdin=hashlib.sha512(message).digest())
     assert payload(mac).hex() == derived[:64].decode()
     cluster.rotate(key)

@@ -254,7 +254,8 @@ def test_convergent_ciphertexts_have_the_documented_format(
 
     def derive(label: str, data: bytes) -> bytes:
         pairs = ("protocol=transit", "transit.context=tenant", f"quorate.convergent={label}")
-        options = (f"--key={prefix}transit.1/{name}.1", *(f"--context={pair}" for pair in pairs))
+        key = f"{prefix}transit.1/{name}.1"
+        options = (f"--key={key}", "--key-version=1", *(f"--context={pair}" for pair in pairs))
         return bytes.fromhex(cluster.client("derive", *options, "--encoding=hex", stdin=data).decode())[:32]
 
     iv = derive("iv", hashlib.sha512(b"a").digest())

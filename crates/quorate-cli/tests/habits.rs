@@ -137,8 +137,7 @@ fn familiar_words_name_the_right_command() {
 fn options_without_effect_are_warned_of() {
     let home = ["--home", "/nonexistent"];
     for (args, says) in [
-        (&["decrypt", "--key", "a", "-"][..], "--key has no effect: a ciphertext states its key"),
-        (&["sign", "--key", "a", "--namespace", "git", "b"], "--namespace has no effect"),
+        (&["sign", "--key", "a", "--namespace", "git", "b"][..], "--namespace has no effect"),
         (&["encrypt", "--key", "a", "--node", "node-1"], "--node has no effect"),
         (&["share", "refresh", "a", "--at-once", "3"], "--at-once has no effect"),
         (&["bench", "--key", "a", "--batch", "3"], "--batch has no effect"),

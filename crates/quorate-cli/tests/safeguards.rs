@@ -140,10 +140,9 @@ async fn rotation_says_what_changes_for_callers() {
 
     warns("operator-1", "key rotate payroll", "payroll", "age recipients");
     for (key, kind, effect) in [
-        ("ids", "--purpose derive", "DIFFERENT SECRETS"),
-        ("disks", "--purpose wrap", "raw `unwrap`"),
-        ("root", "--purpose sign", "`verify --key-version N`"),
-        ("inbox", "--suite rsa-oaep-2048", "`decrypt --key-version N`"),
+        ("ids", "--purpose derive", "different secrets"),
+        ("root", "--purpose sign", "their own copy"),
+        ("inbox", "--suite rsa-oaep-2048", "offline senders"),
     ] {
         assert!(is_silent(&format!("key create {key} --client client {kind}")));
         warns("operator-1", &format!("key rotate {key}"), key, effect);
@@ -153,9 +152,11 @@ async fn rotation_says_what_changes_for_callers() {
         "order sign --yes ids.order",
         "key schedule-rotation ids --every 90d",
     ] {
-        warns("operator-1", line, "ids", "DIFFERENT SECRETS");
+        warns("operator-1", line, "ids", "different secrets");
     }
     assert!(is_silent("key schedule-rotation ids --end"));
+    assert!(is_silent("key create disks --client client --purpose wrap"));
+    assert!(is_silent("key rotate disks"));
 
     // A schedule matters even for a key that the same plan creates.
     running.run("operator-1", "plan --export", 0);
@@ -167,11 +168,11 @@ async fn rotation_says_what_changes_for_callers() {
         text += "]\npurpose = \"derive\"\nclients = [\"client\"]\nrotate_every = \"90d\"\n";
     }
     std::fs::write(&file, text).expect("a writable file");
-    warns("operator-1", "apply --yes", "index, tags", "DIFFERENT SECRETS");
+    warns("operator-1", "apply --yes", "index, tags", "different secrets");
 
     running.run("operator-1", "mandate give shop/ --client client --quota 1", 0);
     running.run("client", "key create shop/ids --purpose derive", 0);
-    warns("client", "key rotate shop/ids", "shop/ids", "DIFFERENT SECRETS");
+    warns("client", "key rotate shop/ids", "shop/ids", "different secrets");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

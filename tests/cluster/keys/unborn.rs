@@ -76,18 +76,4 @@ fn existing_key_is_not_created_again() {
     let told = String::from_utf8_lossy(&again.stderr);
     assert_eq!(again.status.code(), Some(1), "{told}");
     assert!(told.contains("one exists; quorate key rotate one makes its next version"), "{told}");
-
-    let [message, signature] = ["message", "signature"].map(|name| cluster.home(name));
-    let [message, signature] = [&message, &signature].map(|path| path.to_str().unwrap());
-    std::fs::write(message, "signed before the rotation").unwrap();
-    let client = |args: &[&str]| cluster.quorate("client", args, b"");
-    text(&client(&["sign", "--key", "one", message, "--out", signature]));
-    text(&cluster.operator(&["key", "rotate", "one"]));
-
-    let verify = ["verify", "--key", "one", "--signature", signature, message];
-    let newest = client(&verify);
-    let told = String::from_utf8_lossy(&newest.stderr);
-    assert_eq!(newest.status.code(), Some(5), "{told}");
-    assert!(told.contains("say --key-version 1"), "{told}");
-    text(&client(&[&verify[..], &["--key-version", "1"]].concat()));
 }

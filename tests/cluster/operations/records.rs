@@ -68,7 +68,7 @@ fn lines_have_their_own_keys_contexts_and_errors() {
     assert_eq!(column(&opened, "plaintext"), column(&plain, "plaintext"));
 
     let kept = convert(&cluster, "reencrypt --jsonl --context table=users", &sealed, 0);
-    let opened = convert(&cluster, &format!("{open} --require-key north"), &kept, 5);
+    let opened = convert(&cluster, &format!("{open} --key north"), &kept, 5);
     assert_eq!(column(&opened, "plaintext"), [json!("YQ=="), Value::Null, json!("Yw==")]);
 
     let wanted = [json!({"context": {"row": "1"}}), json!({"key": "inbox"})];
@@ -79,7 +79,9 @@ fn lines_have_their_own_keys_contexts_and_errors() {
     let inputs =
         ["1", "2"].map(|row| json!({"input": "YQ==", "key": "ids", "context": {"r": row}}));
     let derived = convert(&cluster, "derive --jsonl --key-version 1", &inputs, 0);
-    let alone = [json!({"input": "YQ=="})];
+    let alone = [json!({"input": "YQ=="}), json!({"input": "YQ==", "key_version": 1})];
+    let unversioned = convert(&cluster, "derive --jsonl --key ids --context r=2", &alone, 2);
+    assert_eq!(column(&unversioned, "secret"), [Value::Null, derived[1]["secret"].clone()]);
     let alone =
         convert(&cluster, "derive --jsonl --key ids --key-version 1 --context r=2", &alone, 0);
     assert_eq!(derived[1]["secret"], alone[0]["secret"]);

@@ -103,22 +103,21 @@ fn commands_refuse_other_keys() {
             echo '{"plaintext": "YQ=="}' | client encrypt --key $key --jsonl >> plain.jsonl
             echo '{"plaintext": "YQ==", "context": {"a": "b"}}' | client encrypt --key $key --jsonl >> own.jsonl
         done
-        test "$(client decrypt --require-key tenant records.qrt)" = hello
-        test "$(client decrypt --key records inbox.qrt 2> warning)" = hello
-        grep -- --require-key warning"#,
+        test "$(client decrypt --key tenant records.qrt)" = hello"#,
     );
     let other = "belongs to key inbox, not to records";
-    fails(&cluster, "client decrypt --require-key tenant inbox.qrt", 5, other);
+    fails(&cluster, "client decrypt --key records inbox.qrt", 5, other);
+    fails(&cluster, "client decrypt --key tenant inbox.qrt", 5, other);
     fails(
         &cluster,
         "client reencrypt --require-key tenant --key tenant inbox.qrt --out x",
         5,
         other,
     );
-    fails(&cluster, "client decrypt --require-key absent inbox.qrt", 1, "no key absent");
-    for command in ["decrypt", "reencrypt --key records"] {
+    fails(&cluster, "client decrypt --key absent inbox.qrt", 1, "no key absent");
+    for command in ["decrypt --key", "reencrypt --key records --require-key"] {
         for file in ["plain.jsonl", "own.jsonl"] {
-            let line = format!("client {command} --require-key tenant --jsonl {file} > out");
+            let line = format!("client {command} tenant --jsonl {file} > out");
             fails(&cluster, &line, 5, "1 of 2 lines failed");
             assert!(run(&cluster, "tail -n 1 out").contains(other));
         }

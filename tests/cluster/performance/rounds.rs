@@ -80,7 +80,7 @@ fn commands(cluster: &Cluster, tap: &Tap) {
     assert!(stderr(&wrapped).contains("may use wraps until"), "the grants were read too");
     run("GetRoster GetKey KeyState | Evaluate", "datakey --key wraps", b"");
     run("Evaluate", "decrypt", &wrapped.stdout);
-    run("GetRoster GetKey | Evaluate", "derive --key derives --key-version 1", b"x");
+    run("GetRoster GetKey | Evaluate", "derive --key derives --key-version newest", b"x");
     // The first request draws the nonces.
     let signature = run("GetRoster GetKey | Evaluate | Evaluate", "sign --key signs", b"x").stdout;
     let file = cluster.home("signature");

@@ -26,7 +26,7 @@ def quorate(*arguments: str, stdin: bytes = b"") -> bytes:
 
 
 def options(call: str, request: Message) -> list[str]:
-    flags = {"key": "--require-key" if call == "decrypt" else "--key", "version": "--key-version"}
+    flags = {"key": "--key", "version": "--key-version"}
     given = [f"{flag}={request[field]}" for field, flag in flags.items() if field in request]
     return given + [f"--context={name}={value}" for name, value in request.get("context", {}).items()]
 
@@ -55,7 +55,7 @@ def answer(call: str, request: Message) -> Message:
 def decrypt_lines(items: list[Message]) -> list[Message]:
     lines = "".join(json.dumps({"ciphertext": i["data"], "context": i["context"]}) + "\n" for i in items)
     # The runner expects the same key of all items, or none.
-    flags = [f"--require-key={key}" for key in {item["key"] for item in items if "key" in item}]
+    flags = [f"--key={key}" for key in {item["key"] for item in items if "key" in item}]
     try:
         output = quorate("decrypt", "--jsonl", *flags, stdin=lines.encode())
     except CommandError as error:

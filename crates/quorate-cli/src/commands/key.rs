@@ -45,9 +45,8 @@ pub(crate) enum Key {
     Create(Create),
     /// Create a new version of a key, with fresh key material (order)
     ///
-    /// Callers who name no version then use the new one: derived secrets and the public key change.
-    /// Quorate's ciphertexts name their version, and still decrypt. For earlier secrets, signatures,
-    /// RSA ciphertexts and raw wraps, the caller must name the version.
+    /// Callers then encrypt and sign with the new version. Earlier ones still decrypt, verify and
+    /// derive until they are disabled.
     ///
     /// Older versions are refreshed and reshared together with the key.
     Rotate(KeyRotate),

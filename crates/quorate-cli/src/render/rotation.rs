@@ -1,4 +1,4 @@
-//! Says what a new version of a key changes for callers who name no version.
+//! Says what a new version of a key changes for parties that do not follow it.
 
 use quorate_types::{Action, CreateKey, KeyVersion, Purpose};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,11 +13,13 @@ pub(crate) fn further_version(action: &Action) -> Option<&CreateKey> {
     create.filter(|create| create.version > KeyVersion::FIRST)
 }
 
-/// Returns one warning for each kind of key among these further versions.
+/// Returns one warning for each effect that these further versions have.
 pub(crate) fn warnings<'a>(versions: impl IntoIterator<Item = &'a CreateKey>) -> Vec<String> {
     let mut keys: BTreeMap<Effect, BTreeSet<&str>> = BTreeMap::new();
     for create in versions {
-        keys.entry(Effect::new(create)).or_default().insert(create.name.as_str());
+        if let Some(effect) = Effect::new(create) {
+            keys.entry(effect).or_default().insert(create.name.as_str());
+        }
     }
     let warning = |(effect, names): (Effect, BTreeSet<&str>)| {
         format!("after a rotation of {}, {}", Vec::from_iter(names).join(", "), effect.text())
@@ -25,49 +27,34 @@ pub(crate) fn warnings<'a>(versions: impl IntoIterator<Item = &'a CreateKey>) ->
     keys.into_iter().map(warning).collect()
 }
 
-/// What a caller gets from the newest version, in place of the one that it has used so far.
+/// What a new version changes outside Quorate's own clients.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    OtherSecrets,
-    FailedRawUnwrap,
-    FailedRsaDecryption,
+    OtherMacs,
     OtherPublicKey,
-    /// Ciphertexts name their version, so only senders are affected.
     StaleSenders,
 }
 
 impl Effect {
-    fn new(create: &CreateKey) -> Self {
+    fn new(create: &CreateKey) -> Option<Self> {
         match create.purpose {
-            Purpose::Derive => Self::OtherSecrets,
-            Purpose::Wrap => Self::FailedRawUnwrap,
-            Purpose::Decrypt if create.scheme().is_rsa_oaep() => Self::FailedRsaDecryption,
-            Purpose::Decrypt => Self::StaleSenders,
-            Purpose::Sign => Self::OtherPublicKey,
+            Purpose::Derive => Some(Self::OtherMacs),
+            Purpose::Wrap => None,
+            Purpose::Decrypt => Some(Self::StaleSenders),
+            Purpose::Sign => Some(Self::OtherPublicKey),
         }
     }
 
     fn text(self) -> &'static str {
         match self {
-            Self::OtherSecrets => {
-                "callers who name no version derive DIFFERENT SECRETS from the same inputs, without \
-                 an error. MACs and convergent ciphertexts change too, so searches by them miss. To \
-                 keep its results, a caller names their version, as with `derive --key-version N`"
-            }
-            Self::FailedRawUnwrap => {
-                "callers who name no version encrypt under the new one, and an SDK's raw `unwrap` of \
-                 earlier data fails unless it names the version that wrapped it. Other ciphertexts \
-                 name their version: keep it enabled until they are re-encrypted"
-            }
-            Self::FailedRsaDecryption => {
-                "callers who name no version get a new public key, and fail to decrypt what was \
-                 encrypted to an older one. An RSA ciphertext does not name its version, so a caller \
-                 must, as with `decrypt --key-version N`"
+            Self::OtherMacs => {
+                "callers who ask for the newest version derive different secrets. So do the MACs and \
+                 convergent ciphertexts of the Transit and AWS KMS gateways, and searches by them \
+                 miss unless the caller names the earlier version"
             }
             Self::OtherPublicKey => {
                 "callers who name no version sign under a new public key (with versions published \
-                 ahead: one rotation later). `quorate verify` and the SDKs then reject earlier \
-                 signatures unless the caller names their version, as with `verify --key-version N`"
+                 ahead: one rotation later). Verifiers with their own copy of the key need the new one"
             }
             Self::StaleSenders => {
                 "callers who name no version encrypt to the new one, but age recipients and offline \

@@ -59,7 +59,8 @@ impl Gateway {
                 assert_eq!(self.post("decrypt", &body)?["plaintext"], expected);
             }
             Kind::Derive => {
-                let made = self.post("derive", &json!({ "key": key, "input": text }))?;
+                let made =
+                    self.post("derive", &json!({ "key": key, "input": text, "newest": true }))?;
                 let body = json!({ "key": key, "input": text, "version": made["version"] });
                 assert_eq!(self.post("derive", &body)?["secret"], made["secret"]);
             }
