@@ -117,7 +117,7 @@ def _vectors(home: Path, ikms: dict[bytes, bytes], drawn: Drawn) -> dict[str, An
             batches.append(self)
 
     quorate.client.Batch, kept = Kept, quorate.client.Batch  # type: ignore[misc]
-    secret = client.derive("ids", data, context)
+    secret = client.derive("ids", data, context, version=1)
     quorate.client.Batch = kept  # type: ignore[misc]
     deriving = exchange(recorder)
 

@@ -155,11 +155,11 @@ def test_data_keys_and_ciphertexts_move_between_clients_and_keys(
 
 @on_both
 def test_both_derive_the_same(cluster: RealCluster, client: Client) -> None:
-    secret = cluster.rust("derive", "--key", "ids", "--encoding", "raw", *ARGUMENTS, stdin=b"alice")
-    assert client.derive("ids", b"alice", CONTEXT) == secret
-    batch, report = client.derive_batch("ids", [b"bob", b"alice", b""], CONTEXT)
+    secret = cluster.rust("derive", "--key", "ids", "--key-version=1", "--encoding", "raw", *ARGUMENTS, stdin=b"alice")
+    assert client.derive("ids", b"alice", CONTEXT, version=1) == secret
+    batch, report = client.derive_batch("ids", [b"bob", b"alice", b""], CONTEXT, version=1)
     assert batch[1] == secret and len(report.nodes) == 3 and report.liars == []
-    plain = cluster.rust("derive", "--key", "ids", "--encoding", "raw", stdin=b"alice")
+    plain = cluster.rust("derive", "--key", "ids", "--key-version=1", "--encoding", "raw", stdin=b"alice")
     assert client.derive("ids", b"alice", version=1) == plain != secret
 
 
@@ -471,8 +471,8 @@ def test_the_command_line(cluster: RealCluster, tmp_path: Path) -> None:
     assert cluster.rust("decrypt", *ARGUMENTS, stdin=moved) == b"hello"
     moved = python("reencrypt", "--key", "vault", *ARGUMENTS, "--to-context", "app=crm", stdin=moved)
     assert cluster.rust("decrypt", "--context", "app=crm", stdin=moved) == b"hello"
-    secret = cluster.rust("derive", "--key", "ids", "--encoding", "hex", stdin=b"x")
-    assert python("derive", "--key", "ids", stdin=b"x") == secret
+    secret = cluster.rust("derive", "--key", "ids", "--key-version=1", "--encoding", "hex", stdin=b"x")
+    assert python("derive", "--key", "ids", "--key-version=1", stdin=b"x") == secret
     signature = python("sign", "--key", "release", stdin=b"hello")
     file = tmp_path / "signature"
     file.write_bytes(signature)
@@ -489,7 +489,7 @@ def test_the_command_line(cluster: RealCluster, tmp_path: Path) -> None:
 @on_pure
 def test_a_lying_node_is_named(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """A node's answer is changed once it is open, as if the node had sealed it so."""
-    sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice")
+    sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice", version=1)
     under, wrapped = client.encrypt("vault", b"hello"), client.wrap("vault", b"hello")
     public = Ed25519PublicKey.from_public_bytes(client.key("release").public_key)
     read = AnswerBook.read_sealed
@@ -508,7 +508,7 @@ def test_a_lying_node_is_named(client: Client, monkeypatch: pytest.MonkeyPatch) 
     report = client.decrypt_stream(io.BytesIO(sealed), out)
     assert out.getvalue() == b"hello" and report.liars == liar
     liar.clear()
-    secret, report = client.derive_batch("ids", [b"alice"])
+    secret, report = client.derive_batch("ids", [b"alice"], version=1)
     assert secret == [derived] and report.liars == liar
     liar.clear()
     texts, report = client.decrypt_batch([under])
@@ -616,13 +616,13 @@ def test_a_wrong_purpose_is_refused(client: Client) -> None:
     with pytest.raises(WrongPurposeError):
         client.encrypt("ids", b"x")
     with pytest.raises(WrongPurposeError):
-        client.derive("demo", b"x")
+        client.derive("demo", b"x", version=1)
     with pytest.raises(WrongPurposeError):
         client.sign("demo", b"x")
     with pytest.raises(WrongPurposeError):
         client.wrap("ids", b"x")
     with pytest.raises(WrongPurposeError):
-        client.derive("vault", b"x")
+        client.derive("vault", b"x", version=1)
 
 
 def test_only_the_rosters_key_is_talked_to(cluster: RealCluster) -> None:
@@ -708,7 +708,7 @@ def test_holder_makes_and_manages_keys_alone(
 
 @on_both
 def test_after_a_refresh(cluster: RealCluster, client: Client) -> None:
-    sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice")
+    sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice", version=1)
     under, wrapped = client.encrypt("vault", b"hello"), client.wrap("vault", b"hello")
     before = client.key("demo").epoch
     cluster.operator("share", "refresh", "vault")
@@ -720,7 +720,7 @@ def test_after_a_refresh(cluster: RealCluster, client: Client) -> None:
     signature = cluster.until(lambda: client.sign("release", b"m"))
     Ed25519PublicKey.from_public_bytes(public).verify(signature, b"m")
     assert cluster.until(lambda: client.decrypt(sealed)) == b"hello"
-    assert cluster.until(lambda: client.derive("ids", b"alice")) == derived
+    assert cluster.until(lambda: client.derive("ids", b"alice", version=1)) == derived
     assert client.key("demo").epoch > before
     assert cluster.until(lambda: client.decrypt(under)) == b"hello"
     assert cluster.until(lambda: client.unwrap("vault", wrapped)) == b"hello"
@@ -768,19 +768,19 @@ def test_both_clients_open_hybrid_data_after_a_refresh(
 
 def test_with_nodes_gone(cluster: RealCluster, client: Client) -> None:
     sealed = cluster.rust("encrypt", "--key", "demo", stdin=b"hello")
-    secret, under = client.derive("ids", b"alice"), client.encrypt("vault", b"hello")
+    secret, under = client.derive("ids", b"alice", version=1), client.encrypt("vault", b"hello")
     client.prepare_signing("release", 1)
     cluster.stop("node-1", "node-4")
     client.verify("release", b"m", client.sign("release", b"m"))
     assert client.decrypt(sealed) == b"hello"
-    assert client.derive("ids", b"alice") == secret
+    assert client.derive("ids", b"alice", version=1) == secret
     assert client.decrypt(under) == b"hello" == client.decrypt(client.encrypt("vault", b"hello"))
     cluster.stop("node-2")
     with pytest.raises(NoQuorumError, match="2 of the 3") as caught:
         client.decrypt(sealed)
     assert "node-2 (CH)" in str(caught.value)
     with pytest.raises(NoQuorumError):
-        client.derive("ids", b"alice")
+        client.derive("ids", b"alice", version=1)
     with pytest.raises(NoQuorumError):
         client.sign("release", b"m")
     with pytest.raises(NoQuorumError):

@@ -49,12 +49,16 @@ impl Driver {
                 json!({"data": BASE64_STANDARD.encode(made.wrapped), "secret": secret})
             }
             "sign" => success(&client.sign(key, data).await?),
+            "verify" if version.is_none() => {
+                client.verify(key, |key| request.verify(key).map(drop)).await.map(|_| json!({}))?
+            }
             "verify" => request.verify(&client.verification_key(key, *version).await?)?,
             "derive" => match *version {
                 Some(version) => {
                     success(client.derive_version(key, version, data, context).await?.expose())
                 }
-                None => success(client.derive(key, data, context).await?.expose()),
+                // Such a call does not compile.
+                None => return Err(Error::Invalid("a derivation needs a version".into())),
             },
             "decrypt_each" => json!({"items": self.decrypt_each(&request.items).await}),
             "list_keys" => {

@@ -50,7 +50,8 @@ async fn every_quorum_derives_the_same() {
 async fn a_batch_is_what_its_inputs_are_alone() {
     let (_, client) = client();
     let inputs: Vec<Vec<u8>> = (0..1030_u16).map(|i| i.to_be_bytes().to_vec()).collect();
-    let all = bytes(&client.derive_batch("ids", &inputs, &context()).await.unwrap());
+    let all =
+        bytes(&client.derive_batch("ids", KeyVersion::FIRST, &inputs, &context()).await.unwrap());
     assert_eq!(all.len(), inputs.len());
     for at in [0, 1022, 1023, 1029] {
         let alone =
@@ -58,7 +59,9 @@ async fn a_batch_is_what_its_inputs_are_alone() {
         assert_eq!(all[at], *alone.expose(), "{at}");
     }
     let none: [&[u8]; 0] = [];
-    assert!(client.derive_batch("ids", &none, &context()).await.unwrap().is_empty());
+    assert!(
+        client.derive_batch("ids", KeyVersion::FIRST, &none, &context()).await.unwrap().is_empty()
+    );
 }
 
 /// The context is part of the input, unambiguously.
@@ -68,8 +71,11 @@ async fn another_context_or_input_derives_another_secret() {
     let none = EncryptionContext::default();
     let label = context().label();
     let inputs = [INPUT, b"", &[&label[..], INPUT].concat()];
-    let mut seen = bytes(&client.derive_batch("ids", &inputs, &none).await.unwrap());
-    seen.extend(bytes(&client.derive_batch("ids", &inputs, &context()).await.unwrap()));
+    let mut seen =
+        bytes(&client.derive_batch("ids", KeyVersion::FIRST, &inputs, &none).await.unwrap());
+    seen.extend(bytes(
+        &client.derive_batch("ids", KeyVersion::FIRST, &inputs, &context()).await.unwrap(),
+    ));
     for (i, a) in seen.iter().enumerate() {
         assert!(seen[..i].iter().all(|b| a != b), "{i}");
     }

@@ -138,12 +138,22 @@ fn recipes_of_the_sdk_survive_a_rotation() {
             assert_eq!(client.key(name).await?.version().get(), 2);
         }
         assert_eq!(derive().await?, secret);
-        assert_ne!(*client.derive("ids", PLAINTEXT, &context).await?.expose(), secret);
+        let second = client.key("ids").await?.version();
+        assert_ne!(
+            *client.derive_version("ids", second, PLAINTEXT, &context).await?.expose(),
+            secret
+        );
         let key = client.key_version("volumes", volumes.version()).await?;
         let item = ToUnwrap { wrapped: &wrapped[0], other_data: b"" };
         assert_eq!(*client.unwrap(&key, &[item], &context).await?.0.remove(0)?, PLAINTEXT);
         let key = client.verification_key("release", Some(release.version())).await?;
         key.verify_signature(PLAINTEXT, &signatures[0])?;
+        let verify = async |message: &[u8]| {
+            client.verify("release", |key| key.verify_signature(message, &signatures[0])).await
+        };
+        assert_eq!(verify(PLAINTEXT).await?.version(), KeyVersion::FIRST);
+        assert_eq!(verify(&PLAINTEXT[1..]).await.unwrap_err().code(), "invalid_signature");
+        assert_eq!(*client.decrypt_oaep("inbox", &oaep, &sealed).await?, PLAINTEXT);
         let key = client.key_version("inbox", inbox.version()).await?;
         let (opened, _) = client.decrypt_oaep_with_report(&key, &oaep, &sealed, &context).await?;
         assert_eq!(*opened, PLAINTEXT);

@@ -155,10 +155,13 @@ impl Versions<'_> {
         Ok(opened.to_vec())
     }
 
-    /// A name derives with the newest version, and a batch gives what single calls do.
+    /// A batch by name gives what single calls do.
     async fn check_derivation(&self, client: &Client) -> Result {
         let (name, none) = (self.newest.name().as_str(), &EncryptionContext::default());
-        let batch = client.derive_batch(name, &ITEMS, none).await.map_err(unserved)?;
+        let batch = client
+            .derive_batch(name, self.newest.version(), &ITEMS, none)
+            .await
+            .map_err(unserved)?;
         ensure!(batch.len() == ITEMS.len(), Data, "a batch under {name} lacks a secret");
         for (item, secret) in ITEMS.into_iter().zip(&batch) {
             let (single, _) =

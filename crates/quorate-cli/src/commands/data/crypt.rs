@@ -253,7 +253,8 @@ impl Decrypt {
             _ => return Ok(None),
         };
         // A key keeps its kind, so a pin spares every other ciphertext the look-up.
-        let is_other = |key: &Key| !self.has_rsa_option() && !key.scheme().is_rsa_oaep();
+        let looks_like_rsa = self.has_rsa_option() || oaep::has_usual_size(start);
+        let is_other = |key: &Key| !looks_like_rsa && !key.scheme().is_rsa_oaep();
         if client.pinned_key(name)?.is_some_and(|key| is_other(&key)) {
             return Ok(None);
         }

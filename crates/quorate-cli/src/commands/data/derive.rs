@@ -31,10 +31,8 @@ pub(crate) struct Derive {
     /// The key's name
     #[arg(long, required_unless_present = "jsonl")]
     pub(crate) key: Option<String>,
-    /// The key's version (required), since each derives different secrets. With `newest`, the secret
-    /// changes at every rotation
-    #[arg(long, value_name = "N|newest", value_parser = version)]
-    pub(crate) key_version: Option<Version>,
+    #[command(flatten)]
+    pub(crate) key_version: VersionOption,
     /// Context as NAME=VALUE (repeat); part of the input, and nodes see it
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) context: Vec<String>,
@@ -65,9 +63,30 @@ impl Derive {
     }
 }
 
+#[derive(Debug, Default, Args)]
+pub(crate) struct VersionOption {
+    /// The key's version (required), since each derives different secrets. With `newest`, the secret
+    /// changes at every rotation
+    #[arg(long, value_name = "N|newest", value_parser = version)]
+    key_version: Option<Version>,
+}
+
+/// The library's argument types have only numbers.
+impl From<Option<u32>> for VersionOption {
+    fn from(number: Option<u32>) -> Self {
+        Self { key_version: number.and_then(KeyVersion::new).map(Version::Number) }
+    }
+}
+
+impl From<VersionOption> for Option<u32> {
+    fn from(option: VersionOption) -> Self {
+        option.key_version.and_then(Version::number).map(KeyVersion::get)
+    }
+}
+
 /// The version under which a caller asks to derive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Version {
+pub(super) enum Version {
     /// This one, so that the secret stays the same.
     Number(KeyVersion),
     /// Whichever is the newest now.
@@ -118,7 +137,7 @@ pub(crate) async fn run(cx: &Context, args: &Derive) -> Result<(), Failure> {
     }
     refuse_redirection(args.path(), args.out.as_deref())?;
     let context = context(&args.context)?;
-    let version = args.key_version;
+    let version = args.key_version.key_version;
     if version.is_none() && !args.jsonl {
         return Err(Failure::usage(NAME_THE_VERSION));
     }
