@@ -65,6 +65,8 @@ class Api:
         port = free_port()
         address = f"127.0.0.1:{port}"
         self.url = f"http://{address}"
+        if "--token-file" not in flags:
+            flags += ("--allow-anonymous",)
         self.server = launch.gateway("api", "--listen", address, "--refresh-ms", "500", *flags, endpoint=port)
         self.channel = grpc.insecure_channel(address, options=[("grpc.max_reconnect_backoff_ms", 200)])
         self.messages = importlib.import_module("gateway_pb2")

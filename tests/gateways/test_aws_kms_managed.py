@@ -38,11 +38,11 @@ class Doors:
     launch: Launcher
     prefix: str
 
-    def start(self, *options: Argument) -> Server:
+    def start(self, *options: Argument, manager: str = "gateway=aws-kms") -> Server:
         port = free_port()
         flags = ("--listen", f"127.0.0.1:{port}", "--credentials-file", self.launch.path / "credentials")
         naming = ("--key-prefix", self.prefix, "--account=111122223333", "--region=eu-west-1")
-        return self.launch.gateway("aws-kms", *flags, *naming, *options, endpoint=port)
+        return self.launch.gateway("aws-kms", *flags, *naming, f"--key-manager={manager}", *options, endpoint=port)
 
 
 def connect(server: Server, profile: str = "default") -> Any:
@@ -63,7 +63,7 @@ def doors(module_launch: Launcher, cluster: Cluster) -> Iterator[Doors]:
 
 @pytest.fixture(scope="module")
 def first(doors: Doors) -> Server:
-    return doors.start("--key-manager=default")
+    return doors.start(manager="default")
 
 
 @pytest.fixture(scope="module")

@@ -153,6 +153,7 @@ impl Transit {
         fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).unwrap();
         let mut command = Command::new(binary("quorate-gateway"));
         command.args(["transit", "--key-prefix", "app/", "--listen", &address.to_string()]);
+        command.args(["--key-manager", "transit.token=default"]);
         command.args(["--refresh-ms", "60000", "--timeout-ms", "20000"]);
         command.arg("--home").arg(cluster.home("client")).arg("--token-file").arg(token);
         let mut gateway = Self(command.stdout(Stdio::null()).spawn().unwrap(), address);
