@@ -31,11 +31,14 @@ stop() { local pid="pid_${1//-/_}"; kill "${!pid}"; wait "${!pid}"; }
 lands=(CH IS NO NZ CA)
 for i in 1 2 3 4 5; do
   land=${lands[i - 1]}
-  more=(); [ "$i" != 3 ] || { printf 'correct horse battery staple' >passphrase; more=(--passphrase-file passphrase); }
+  more=(--kek-file "c/node-$i/kek")
+  [ "$i" != 3 ] || { printf 'correct horse battery staple' >passphrase; more=(--passphrase-file passphrase); }
   "$bin/quorate-node" init --home "c/node-$i" --name "node-$i" --index "$i" --endpoint "$(place "$i")" \
     --listen "$(place "$i")" --provider "Provider $i" --home-jurisdiction "$land" --location "$land" \
     --public-out "node-$i.card" "${more[@]}" >>log
 done
+# Earlier releases store the absolute path, with which the pack could not move.
+sed -i 's|{ file = ".*" }|{ file = "kek" }|' c/node-?/node.toml
 mv passphrase c/node-3/
 sed -i 's|passphrase-file = ".*"|passphrase-file = "passphrase"|' c/node-3/node.toml
 "$bin/quorate-coordinator" init --home c/coordinator --name coordinator --endpoint "$(place 0)" \
@@ -278,6 +281,16 @@ operator key disable closed
 if [ "$2" = 0.1.0 ]; then operator client revoke gone; else operator client revoke gone --yes; fi
 operator share refresh files --allow-absent 1
 encrypt files files-v2-moved
+
+# An allowance for one ceremony, a page of records, declarations, and a freeze that its signer's home remembers.
+if "$bin/quorate" key create --help | grep -e --allow-absent-once >/dev/null; then
+  create lenient --purpose decrypt --allow-absent-once 1
+  encrypt lenient lenient
+  printf '{"key": "%s", "context": {"row": "%s"}, "plaintext": "%s"}\n' files 1 cm93IDE= vault 2 cm93IDI= |
+    client encrypt --jsonl >made/page.jsonl
+  printf '%s\n' '[operators]' 'operator-1 = { jurisdictions = ["PT"], hosts = ["Tagus Hosting"] }' >c/operator-1/declarations.toml
+  operator freeze key claimed --reason remembered
+fi
 if has_renewals; then operator freeze dealings node-4 --reason snapshot; fi
 
 for home in coordinator node-1 node-2 node-3; do stop $home; done
