@@ -202,9 +202,9 @@ case $1 in
 node)
     shift
     if has_joined; then exec quorate-node run --home /data; fi
-    once /data /data/public.json \
-        quorate-node init --home /data --kek-file "${QUORATE_KEK_FILE:-/data/kek}" \
-        --public-out /data/public.json "$@"
+    # Without the variable, the options must name the key of a new home.
+    [ -z "${QUORATE_KEK_FILE:-}" ] || set -- --kek-file "$QUORATE_KEK_FILE" "$@"
+    once /data /data/public.json quorate-node init --home /data --public-out /data/public.json "$@"
     publish /data/public.json /public/public.json
     wait_for /roster/roster.json
     exec quorate-node run --home /data --roster /roster/roster.json --orders /roster/orders

@@ -35,6 +35,7 @@ class Newcomer(Server):
         program = BIN / f"quorate-{kind}"
         options = [f"--name={name}", f"--endpoint=127.0.0.1:{self.port}", f"--listen=127.0.0.1:{self.port}"]
         options += ["--provider=Nordlys", "--home-jurisdiction=NO", "--location=NO"] * (kind == "node")
+        options += [f"--kek-file={self.home}.kek"] * (kind == "node")
         founder = founder or shown["operators"][0]["key"]
         run(program, "init", "--home", self.home, f"--founder={founder}", *options)
         super().__init__([program, "run", "--home", self.home], cluster.path / f"{name}.log")

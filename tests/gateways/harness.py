@@ -361,7 +361,8 @@ class Cluster:
             server.stop()
             home = self.path / f"node-{index}"
             homes.append(("--home", home, "--from", home.rename(f"{home}.old")))
-            run(node, "recovery", "prepare", *homes[-1], "--out", offers / f"{index}.qvol")
+            files = ("--kek-file", f"{home}.kek", "--out", offers / f"{index}.qvol")
+            run(node, "recovery", "prepare", *homes[-1], *files)
         plan = json.loads(self.operator("--output=json", "recovery", "plan", offers, "--out", folder))
         for options, server in zip(homes, self.nodes.values(), strict=True):
             run(node, "recovery", "deal", folder, *options, "--consent", plan["recovery"])

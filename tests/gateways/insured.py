@@ -79,6 +79,7 @@ class InsuredCluster(Cluster):
         """Makes the home of a node's successor, and returns its code."""
         options = [f"--{name}={node[name]}" for name in ("index", "name", "endpoint", "provider", "location")]
         options += [f"--home-jurisdiction={node['home']}", f"--listen={node['endpoint']}"]
+        options += [f"--kek-file={self.path / node['name']}.kek"]
         files = ("--home", self.path / node["name"], "--out", offers / f"{node['name']}.qvol")
         printed = run(BIN / "quorate-node", "recovery", "prepare", *files, *options)
         return str(re.findall(r"code ([0-9a-f]{16})", (printed.stdout + printed.stderr).decode())[0])
