@@ -276,9 +276,9 @@ def test_doors_verify_without_a_grant(api: Api, launch: Launcher, cluster: Clust
 
 
 def test_derivation_depends_on_input_and_context(call: Any, keys: dict[str, str]) -> None:
-    first, second = call("DeriveBatch", key=keys["derive"], inputs=[b"a", b"b"]).secrets
-    assert call("Derive", key=keys["derive"], input=b"b").secret == second != first
-    assert call("Derive", key=keys["derive"], input=b"b", context=CONTEXT).secret != second
+    first, second = call("DeriveBatch", key=keys["derive"], inputs=[b"a", b"b"], version=1).secrets
+    assert call("Derive", key=keys["derive"], version=1, input=b"b").secret == second != first
+    assert call("Derive", key=keys["derive"], version=1, input=b"b", context=CONTEXT).secret != second
 
 
 def test_wrapping_adds_32_bytes(call: Any, api: Api, keys: dict[str, str]) -> None:
@@ -365,12 +365,13 @@ def test_records_have_their_own_keys_and_contexts(call: Any, keys: dict[str, str
     assert call("Decrypt", **rows[0], ciphertext=shown.ciphertext).plaintext == shown.plaintext
     assert len(call("Decrypt", **rows[1], ciphertext=hidden.ciphertext).plaintext) == 32
     assert not hidden.plaintext
-    inputs = [{**rows[n // 2], "key": keys["derive"], "input": b"%d" % (n % 2)} for n in range(3)]
+    deriver = {"key": keys["derive"], "version": 1}
+    inputs = [{**rows[n // 2], **deriver, "input": b"%d" % (n % 2)} for n in range(3)]
     assert each(call, "Derive", inputs) == [call("Derive", **item) for item in inputs]
 
 
 def test_bad_records_fail_as_they_would_alone(call: Any, api: Api, keys: dict[str, str]) -> None:
-    wrap, derive = {"key": keys["wrap"]}, {"key": keys["derive"], "input": b"a"}
+    wrap, derive = {"key": keys["wrap"]}, {"key": keys["derive"], "input": b"a", "version": 1}
     sealed = {"ciphertext": call("Encrypt", **wrap, plaintext=b"text").ciphertext}
     for method, good, bad, error in [
         ("Encrypt", wrap, {"key": "absent"}, "not_found"),
@@ -382,6 +383,8 @@ def test_bad_records_fail_as_they_would_alone(call: Any, api: Api, keys: dict[st
         ("Reencrypt", {**sealed, "from_key": keys["wrap"]}, {"from_key": keys["decrypt"]}, "bad_ciphertext"),
         ("GenerateDataKey", wrap, {"context": {"": "a"}}, "invalid"),
         ("Derive", derive, {"version": 2}, "not_found"),
+        ("Derive", derive, {"version": 0}, "invalid"),
+        ("Derive", derive, {"newest": True}, "invalid"),
     ]:
         first, failed, last = each(call, method, [good, good | bad, good])
         assert first.version == last.version == 1
@@ -434,7 +437,9 @@ def test_used_up_limit_fails_only_its_records(api: Api, cluster: Cluster, keys: 
     key = cluster.create_key("derive")
     cluster.grant(key, "--per-day=2")
     items = [
-        {"key": k, "input": b"a", "context": {"row": str(n)}} for n in range(8) for k in (key, keys["derive"])
+        {"key": k, "input": b"a", "version": 1, "context": {"row": str(n)}}
+        for n in range(8)
+        for k in (key, keys["derive"])
     ]
     results = api.grpc("DeriveEach", items=items).results
     assert all(one.response.secret for one in results[1::2])
@@ -514,7 +519,9 @@ def test_old_results_outlast_rotation_and_refresh(api: Api, cluster: Cluster) ->
     old = api.grpc("Encrypt", key=key, plaintext=b"old").ciphertext
     signature = api.grpc("Sign", key=signer).signature
     deriver, wrapper = cluster.create_key("derive"), cluster.create_key("wrap")
-    derived = api.grpc("Derive", key=deriver, input=b"alice")
+    with fails(StatusCode.INVALID_ARGUMENT, "give either version"):
+        api.grpc("Derive", key=deriver, input=b"alice")
+    derived = api.grpc("Derive", key=deriver, input=b"alice", newest=True)
     wrapped = api.grpc("Wrap", key=wrapper, plaintext=b"old")
     cluster.refresh(key)
     for name in (key, signer, deriver, wrapper):
@@ -523,7 +530,7 @@ def test_old_results_outlast_rotation_and_refresh(api: Api, cluster: Cluster) ->
     eventually(lambda: api.grpc("Wrap", key=wrapper).version == api.grpc("GetKey", key=deriver).version == 2)
     assert api.grpc("Decrypt", ciphertext=old).plaintext == b"old"
     assert api.grpc("Derive", key=deriver, input=b"alice", version=derived.version) == derived
-    assert api.grpc("Derive", key=deriver, input=b"alice").secret != derived.secret
+    assert api.grpc("Derive", key=deriver, input=b"alice", newest=True).secret != derived.secret
     unwrapped = api.grpc("Unwrap", key=wrapper, wrapped=wrapped.wrapped, version=wrapped.version)
     assert unwrapped.plaintext == b"old"
     moved = api.grpc("Reencrypt", ciphertext=old).ciphertext
@@ -607,12 +614,12 @@ def test_sigterm_ends_streams_of_health_and_reflection(launch: Launcher) -> None
 def test_used_up_limit_states_its_end(api: Api, cluster: Cluster) -> None:
     key = cluster.create_key("derive")
     cluster.grant(key, "--per-day=1")
-    request = ("-si", f"{api.url}/v1/derive", "-d", json.dumps({"key": key, "input": "YQ=="}))
+    request = ("-si", f"{api.url}/v1/derive", "-d", json.dumps({"key": key, "input": "YQ==", "version": 1}))
     eventually(lambda: b"\r\nretry-after: " in run(program("curl"), *request).stdout)
 
     def states_pause() -> bool:
         try:
-            api.stub.Derive(api.messages.DeriveRequest(key=key, input=b"a"), timeout=PATIENCE)
+            api.stub.Derive(api.messages.DeriveRequest(key=key, input=b"a", version=1), timeout=PATIENCE)
         except grpc.RpcError as error:
             return 0 < int(dict(error.trailing_metadata()).get("quorate-retry-after", 0)) <= 24 * 3600
         return False

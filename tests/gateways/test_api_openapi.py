@@ -163,14 +163,14 @@ def test_answers_of_every_call_match_the_file(api: Api, cluster: Cluster, prefix
     call("decrypt-batch", ciphertexts=[ciphertext, data])
     call("unwrap", key=key, **call("wrap", key=key, plaintext=data))
     post("decrypt-stream", data=post("encrypt-stream", data=b"a", headers={"Quorate-Key": key}).content)
-    call("derive", key=deriver, input=data)
-    call("derive-batch", key=deriver, inputs=[data])
+    call("derive", key=deriver, input=data, version=1)
+    call("derive-batch", key=deriver, inputs=[data], newest=True)
     for name, item in {
         "encrypt": {"key": key, "plaintext": data},
         "decrypt": {"ciphertext": ciphertext},
         "reencrypt": {"ciphertext": ciphertext},
         "generate-data-key": {"key": key},
-        "derive": {"key": deriver, "input": data},
+        "derive": {"key": deriver, "input": data, "version": 1},
     }.items():
         done, failed = call(f"{name}-each", items=[item, item | {"key": "absent"}])["results"]
         assert done["response"] and failed["error"]
@@ -189,7 +189,7 @@ def test_answers_of_every_call_match_the_file(api: Api, cluster: Cluster, prefix
     for name in ("schedule", "cancel"):
         call(f"{name}-key-deletion", key=key)
     cluster.operator("key", "require-approval", deriver, "--approver=operator-1")
-    asked = call("derive", 403, key=deriver, input=data, approval={"reason": "a"})["approval"]
+    asked = call("derive", 403, key=deriver, input=data, version=1, approval={"reason": "a"})["approval"]
     for name in ("get", "cancel"):
         call(f"{name}-approval", id=asked["id"])
     for name in ("keys", "signing-keys", "oaep-keys", "managed-keys", "approvals"):

@@ -244,7 +244,8 @@ def test_mac_is_the_documented_construction(doors: Doors, kms: Any, cluster: Clu
     name = f"{doors.prefix}key/{mac_key}"
     request = {"KeyId": mac_key, "Message": b"invoice", "MacAlgorithm": "HMAC_SHA_384"}
     mac = kms.generate_mac(**request)["Mac"]
-    secret = cluster.client("derive", "--key", name, "--key-version=1", "--context=quorate.aws-kms=mac", stdin=b"invoice")
+    options = (f"--key={name}", "--key-version=1", "--context=quorate.aws-kms=mac")
+    secret = cluster.client("derive", *options, stdin=b"invoice")
     assert mac == hmac.digest(secret, b"HMAC_SHA_384", "sha384")
     assert outcome(kms.rotate_key_on_demand, KeyId=mac_key) == "UnsupportedOperationException"
     cluster.client("key", "rotate", name)

@@ -291,9 +291,8 @@ def test_quorum_derives_and_logs_every_get(launch: Launcher, cluster: Cluster) -
         value = client.get(identifier).value
         claims = {"gateway": "kmip", "kmip.operation": "get", "tls.name": "db-1"}
         assert [request["claims"] for request in cluster.requests(key)].count(claims) >= 2
-        derived = cluster.client(
-            "derive", "--key", key, "--context", f"kmip.id={identifier}", stdin=identifier.encode()
-        )
+        options = (f"--key={key}", "--key-version=1", f"--context=kmip.id={identifier}")
+        derived = cluster.client("derive", *options, stdin=identifier.encode())
         assert derived[:32] == value
 
         with cluster.grant_withdrawn(key), fails(ResultReason.PERMISSION_DENIED, "not granted"):

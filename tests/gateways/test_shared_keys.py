@@ -41,7 +41,8 @@ def test_ciphertexts_stay_with_their_door(cluster: Cluster, api: Api, transit: T
 
 
 def test_api_derives_no_key_of_kmip(cluster: Cluster, api: Api) -> None:
-    answer = api("derive", key=cluster.create_key("derive"), input=b64(b"id"), context={"kmip.id": "id"})
+    key = cluster.create_key("derive")
+    answer = api("derive", key=key, version=1, input=b64(b"id"), context={"kmip.id": "id"})
     assert "reserved for another door" in answer["message"]
 
 
@@ -64,7 +65,7 @@ def test_aliases_are_refused_where_moves_strand_data(cluster: Cluster, api: Api,
     for purpose in ("wrap", "derive"):
         cluster.operator("key", "describe", cluster.create_key(purpose), "--alias", f"moving-{purpose}")
     assert "is an alias" in api("wrap", key="moving-wrap", plaintext="")["message"]
-    assert "is an alias" in api("derive", key="moving-derive", input="YQ==")["message"]
+    assert "is an alias" in api("derive", key="moving-derive", version=1, input="YQ==")["message"]
     with pytest.raises(RuntimeError, match="is an alias"):
         transit.write("encrypt/moving-wrap", plaintext="")
     with pytest.raises(RuntimeError, match="is an alias"):

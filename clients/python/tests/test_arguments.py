@@ -52,9 +52,10 @@ def test_context_with_a_repeated_name_is_refused(client: Client) -> None:
 
 @on_native
 def test_no_buffer_derives_another_secret(client: Client) -> None:
-    assert client.derive("ids", ctypes.create_string_buffer(b"ada", 3)) == client.derive("ids", b"ada")
+    secret = client.derive("ids", b"ada", version=1)
+    assert client.derive("ids", ctypes.create_string_buffer(b"ada", 3), version=1) == secret
     with pytest.raises(EngineError, match="only the pure engine"):
-        client.derive("ids", array.array("I", [7]))
+        client.derive("ids", array.array("I", [7]), version=1)
 
 
 @on_both

@@ -49,7 +49,7 @@ def test_a_batch_is_one_request_and_keeps_its_order(fake: FakeCluster, link: Lin
 
 def test_an_empty_batch_asks_nobody(fake: FakeCluster, link: Link) -> None:
     assert client_of(fake, link).decrypt_batch([])[0] == []
-    assert client_of(fake, link).derive_batch("ids", [])[0] == []
+    assert client_of(fake, link).derive_batch("ids", [], version=1)[0] == []
     assert link.operations == []
 
 

@@ -63,7 +63,8 @@ def test_there_and_back_with_nodes_gone(fake: FakeCluster) -> None:
     fake.nodes[1].up = fake.nodes[3].up = False
     assert client.decrypt(sealed, CONTEXT) == b"hello"
     assert client.derive("ids", b"alice", CONTEXT, version=1) == derived
-    assert client.derive("ids", b"alice", version=1) != derived != client.derive("ids", b"bob", CONTEXT, version=1)
+    assert client.derive("ids", b"alice", version=1) != derived
+    assert client.derive("ids", b"bob", CONTEXT, version=1) != derived
     batch, _ = client.derive_batch("ids", [b"bob", b"alice"], CONTEXT, version=1)
     assert batch[1] == derived and len(derived) == 64
     fake.nodes[5].up = False

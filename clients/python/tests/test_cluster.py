@@ -155,11 +155,12 @@ def test_data_keys_and_ciphertexts_move_between_clients_and_keys(
 
 @on_both
 def test_both_derive_the_same(cluster: RealCluster, client: Client) -> None:
-    secret = cluster.rust("derive", "--key", "ids", "--key-version=1", "--encoding", "raw", *ARGUMENTS, stdin=b"alice")
+    derive = ("derive", "--key=ids", "--key-version=1", "--encoding=raw")
+    secret = cluster.rust(*derive, *ARGUMENTS, stdin=b"alice")
     assert client.derive("ids", b"alice", CONTEXT, version=1) == secret
     batch, report = client.derive_batch("ids", [b"bob", b"alice", b""], CONTEXT, version=1)
     assert batch[1] == secret and len(report.nodes) == 3 and report.liars == []
-    plain = cluster.rust("derive", "--key", "ids", "--key-version=1", "--encoding", "raw", stdin=b"alice")
+    plain = cluster.rust(*derive, stdin=b"alice")
     assert client.derive("ids", b"alice", version=1) == plain != secret
 
 

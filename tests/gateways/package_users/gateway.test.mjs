@@ -74,7 +74,7 @@ test("items of a page fail alone", async () => {
   assert.deepEqual(seen, [hello, "invalid_ciphertext", "invalid_ciphertext"]);
   const [moved] = await local.reencryptEach([{ ciphertext: foreign.response.ciphertext }]);
   const [made] = await local.generateDataKeyEach([{ key: env.WRAP }]);
-  const [derived] = await local.deriveEach([{ key: env.DERIVE, input: hello }]);
+  const [derived] = await local.deriveEach([{ key: env.DERIVE, input: hello, version: 1 }]);
   assert.deepEqual(
     [moved.response.version, made.response.plaintext.length, derived.response.secret.length],
     [1, 32, 64],
@@ -169,7 +169,7 @@ test("an approval is asked for and spent", async () => {
 test("a used-up limit names its pause", async () => {
   const impatient = connect(env.HTTP, { retries: 0 });
   const useUp = async () => {
-    for (let call = 0; call < 10; call++) await impatient.derive({ key: env.LIMITED, input: hello });
+    for (let call = 0; call < 10; call++) await impatient.derive({ key: env.LIMITED, input: hello, version: 1 });
   };
   await assert.rejects(useUp, (error) => error.code === "rate_limited" && error.retryable && error.retryAfterMs > 0);
 });

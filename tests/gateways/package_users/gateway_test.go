@@ -107,7 +107,7 @@ func TestItemsOfAPageFailAlone(t *testing.T) {
 	expect(t, opened[2].Err, quorate.CodeInvalidCiphertext)
 	moved := must(client.ReencryptEach(ctx, []*gatewayv1.ReencryptRequest{{Ciphertext: page[1].Response.Ciphertext}}))
 	made := must(client.GenerateDataKeyEach(ctx, []*gatewayv1.GenerateDataKeyRequest{{Key: env("WRAP")}}))
-	derived := must(client.DeriveEach(ctx, []*gatewayv1.DeriveRequest{{Key: env("DERIVE"), Input: hello}}))
+	derived := must(client.DeriveEach(ctx, []*gatewayv1.DeriveRequest{{Key: env("DERIVE"), Input: hello, Version: 1}}))
 	if moved[0].Response.Version != 1 || len(made[0].Response.Plaintext) != 32 || len(derived[0].Response.Secret) != 64 {
 		t.Error(moved, made, derived)
 	}
@@ -164,7 +164,7 @@ func TestUsedUpLimitNamesItsPause(t *testing.T) {
 	client := connect(t, "HTTP", quorate.WithRetries(0))
 	var failure *quorate.Error
 	for call := 0; call < 10 && failure == nil; call++ {
-		errors.As(second(client.Derive(ctx, &gatewayv1.DeriveRequest{Key: env("LIMITED"), Input: hello})), &failure)
+		errors.As(second(client.Derive(ctx, &gatewayv1.DeriveRequest{Key: env("LIMITED"), Input: hello, Version: 1})), &failure)
 	}
 	if failure == nil || failure.Code != quorate.CodeRateLimited || !failure.Retryable || failure.RetryAfter == 0 {
 		t.Errorf("%#v", failure)

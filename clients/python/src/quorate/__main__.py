@@ -62,7 +62,9 @@ def _parser() -> argparse.ArgumentParser:
             command.add_argument("--require-key", metavar="NAME", help="refuse a ciphertext of another key")
         if name == "derive":
             about = "each version derives different secrets; 1 if the key was never rotated"
-            command.add_argument("--key-version", type=_version, required=True, metavar="N|newest", help=about)
+            command.add_argument(
+                "--key-version", type=_version, required=True, metavar="N|newest", help=about
+            )
         if name in ("sign", "verify"):
             default = "the one that signs" if name == "sign" else "any enabled one"
             command.add_argument("--key-version", type=int, help=f"default: {default}")

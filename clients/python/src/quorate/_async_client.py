@@ -163,7 +163,7 @@ class AsyncClient(_Operations):
         return (await self.sign_batch(key, [message], version=version))[0][0]
 
     async def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> int:
-        return await self._find_signer(key, version, lambda public: public.verify_signature(message, signature))
+        return await self._find_signer(key, version, lambda one: one.verify_signature(message, signature))
 
     async def sign_ecdsa(self, key: str, message: bytes, *, version: int | None = None) -> EcdsaSignature:
         return (await self.sign_ecdsa_batch(key, [message], version=version))[0][0]
@@ -176,7 +176,7 @@ class AsyncClient(_Operations):
     async def verify_ecdsa(
         self, key: str, message: bytes, signature: EcdsaSignature, *, version: int | None = None
     ) -> int:
-        return await self._find_signer(key, version, lambda public: public.verify_ecdsa(message, signature))
+        return await self._find_signer(key, version, lambda one: one.verify_ecdsa(message, signature))
 
     async def sign_rsa(self, key: str, message: bytes | RsaMessage, *, version: int | None = None) -> bytes:
         return (await self.sign_rsa_batch(key, [message], version=version))[0][0]
@@ -184,7 +184,7 @@ class AsyncClient(_Operations):
     async def verify_rsa(
         self, key: str, message: bytes | RsaMessage, signature: bytes, *, version: int | None = None
     ) -> int:
-        return await self._find_signer(key, version, lambda public: public.verify_rsa(message, signature))
+        return await self._find_signer(key, version, lambda one: one.verify_rsa(message, signature))
 
     async def decrypt_oaep(
         self,

@@ -516,7 +516,7 @@ class Client(_Records):
 
     @on_either_engine
     def _find_signer(self, name: str, version: int | None, check: Check) -> int:
-        """Verifies under the named version, or else under any enabled one. Returns the one that has signed."""
+        """Verifies under the named version, or else any enabled one. Returns the one that has signed."""
         if version is not None:
             key = self.verification_key(name, version)
             check(key)
@@ -546,7 +546,8 @@ class Client(_Records):
         if newest.version == 1:
             return [newest]
         state = self._last_state(newest.name)
-        return [key for key in (newest, *self._older(newest)) if not state.is_retired(key.version)] or [newest]
+        enabled = [key for key in (newest, *self._older(newest)) if not state.is_retired(key.version)]
+        return enabled or [newest]
 
     def _key_with_status(self, name: str, version: int | None) -> tuple[Key, bool]:
         """Returns a version (default: the one that signs), and whether it is retired."""

@@ -69,7 +69,9 @@ def check_times(claims: Mapping[str, object]) -> None:
         if isinstance(time, bool) or not isinstance(time, int | float):
             raise InvalidError(f"the claim {name} is no number: pass seconds since 1970")
         if time > MAX_SECONDS:
-            raise InvalidError(f"the claim {name} is too large, probably milliseconds: pass seconds since 1970")
+            raise InvalidError(
+                f"the claim {name} is too large, probably milliseconds: pass seconds since 1970"
+            )
 
 
 def _check_payload(header: Mapping[str, object], payload: bytes) -> None:
