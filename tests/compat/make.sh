@@ -15,6 +15,8 @@ trap '[ $? = 0 ] || tail "$work/log" >&2; kill "${pids[@]}" 2>/dev/null || true;
 place() { echo "127.41.0.$((10 + $1)):7400"; }
 q() { "$bin/quorate" --home "c/$1" "${@:2}"; }
 operator() { q operator-1 "$@" >>log 2>&1; }
+# Runs an order that is not in effect afterwards, and exits with this code. Releases before 0.2.0 exit with 0.
+unfinished() { operator "${@:2}" || [ $? = "$1" ]; }
 client() { q client "$@"; }
 run() { # what, home
   "$bin/quorate-$1" run --home "c/$2" 2>>log & pids+=($!); eval "pid_${2//-/_}=$!"
@@ -131,7 +133,7 @@ operator key export spare --recipient "$recipient" --danger-no-cooling-off
 client key combine spare --recipient-key made/recipient.key --out made/spare.key >>log 2>&1
 create burnt --purpose decrypt --quick-deletion
 operator key schedule-deletion burnt --after 1s --yes
-operator key create later --purpose decrypt "${clients[@]}" --grant-days 3660 --order-out made/later.order --order-days 30
+unfinished 9 key create later --purpose decrypt "${clients[@]}" --grant-days 3660 --order-out made/later.order --order-days 30
 
 # Grants, groups and issuers, which 0.1.0 does not have.
 if [ "$2" != 0.1.0 ]; then
@@ -180,13 +182,13 @@ if "$bin/quorate" cluster hybrid --help >/dev/null 2>&1; then
   receipts
 fi
 
-# The hash of a vetoed rule, which nodes keep since the release that has --strict.
-if q operator-1 --strict cooling-off show >/dev/null 2>&1; then
+# The hash of a vetoed rule, which nodes keep since the release that has exit code 9.
+if "$bin/quorate" --help | tr -s '\n ' ' ' | grep '9 not in effect yet' >/dev/null; then
   operator cooling-off set 1s --key closed
   operator order veto --all
-  operator cooling-off set 0s --key closed
+  unfinished 9 cooling-off set 0s --key closed
   operator order veto --end
-  operator cooling-off set 0s --key closed
+  unfinished 8 cooling-off set 0s --key closed
   sleep 3
 fi
 
@@ -231,7 +233,7 @@ fi
 
 # Two orders that follow the same one, and operators' word which of them stays.
 for name in stays falls; do
-  operator "${chained[@]}" client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name
+  unfinished 9 "${chained[@]}" client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name
 done
 operator order submit stays.order
 operator --node "$(place 1)" order submit falls.order && { echo "a fork was taken" >&2; exit 1; }
@@ -257,15 +259,15 @@ if "$bin/quorate" plan --schema 2>/dev/null | grep quick_rollback >/dev/null; th
   operator key create guarded --purpose decrypt --client laptop --grant-days 3660
   encrypt guarded guarded
   operator cooling-off set 48h --key guarded
-  operator key grant guarded --client client --order-out made/vetoed.order
+  unfinished 9 key grant guarded --client client --order-out made/vetoed.order
   waits order submit made/vetoed.order >made/vetoed.id
   operator order veto "$(cat made/vetoed.id)" --reason unasked
-  operator key grant guarded --group staff --order-out made/swept.order
+  unfinished 9 key grant guarded --group staff --order-out made/swept.order
   waits order submit made/swept.order >made/swept.id
   operator order veto --all --reason sweep
   operator order veto --end
   waits key grant guarded --client auditor >made/waiting.id
-  operator cooling-off set 1h --key guarded || [ $? = 8 ]
+  unfinished 8 cooling-off set 1h --key guarded
 
   for land in JP DE BR; do "$bin/quorate" custodian keygen --name "${land,,}" --jurisdiction $land --out $land.card >>log 2>&1; done
   operator backup start --custodian JP.card DE.card BR.card --threshold 2 --key ids

@@ -16,7 +16,19 @@ import requests
 
 from authority import Authority
 from control_plane import CHARTS, NAMESPACE, ControlPlane
-from harness import BIN, PATIENCE, ROOT, Argument, Launcher, eventually, free_port, give_up, program, run
+from harness import (
+    BIN,
+    PATIENCE,
+    PENDING,
+    ROOT,
+    Argument,
+    Launcher,
+    eventually,
+    free_port,
+    give_up,
+    program,
+    run,
+)
 from identity_provider import IdentityProvider
 from kubelet import Container, Pod, can_mount
 from postgres import PASSWORD, Postgres
@@ -59,16 +71,17 @@ class Site:
         home = {name: (self.path / "shop" / name).read_bytes() for name in ("identity.key", "founders")}
         plane.put("secrets", "shop", home)
 
-    def quorate(self, home: str, *arguments: Argument) -> Any:
+    def quorate(self, home: str, *arguments: Argument, code: int = 0) -> Any:
         command = (BIN / "quorate", "--home", self.path / home, "--output=json", *arguments)
-        return json.loads(run(*command, cwd=self.path).stdout)
+        return json.loads(run(*command, cwd=self.path, code=code).stdout)
 
     def keygen(self, role: str, name: str, *options: str) -> str:
         report = self.quorate(name, role, "keygen", f"--name={name}", f"--dir={name}", *options)
         return f"{name}={report['key']}"
 
     def order(self, *command: Argument) -> None:
-        self.quorate("bob", "order", "approve", self.quorate("alice", *command)["order"], "--yes")
+        proposed = self.quorate("alice", *command, code=PENDING)
+        self.quorate("bob", "order", "approve", proposed["order"], "--yes")
 
     def install(self, name: str) -> None:
         kind, port = name.split("-")[0], free_port()
@@ -336,7 +349,8 @@ def test_pod_is_renewed_and_starts_again(site: Site, gateway: Gateway) -> None:
     printed = node.exec("sh", "-c", '"$@" 2>&1', "sh", *renew).decode()
     code = ("--code", re.findall(r"code: (\S+)", printed)[0], "--yes")
     (site.path / "next.card").write_bytes(node.exec(*renew))
-    site.quorate("alice", "cluster", "renew", "node-2", "--node-file=next.card", "--accept-no-spare", *code)
+    begin = ("cluster", "renew", "node-2", "--node-file=next.card", "--accept-no-spare", *code)
+    site.quorate("alice", *begin, code=PENDING)
     assert site.quorate("bob", "cluster", "renew", "node-2", *code)["stage"] == "closed"
     assert b"erased" in node.exec(*renew[:-1], "erase-former")
 

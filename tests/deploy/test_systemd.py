@@ -287,7 +287,7 @@ def rotation() -> list[Step]:
 
 
 def unfinished(step: Step) -> Step:
-    """Expects the exit code of strict mode for a change that is not in effect yet."""
+    """Expects the exit code for a change that is not in effect yet."""
     return replace(step, command=f"{step.command} # exits with 9")
 
 

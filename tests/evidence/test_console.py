@@ -404,13 +404,13 @@ def test_other_pages_cannot_ask_for_signatures(desk: Desk) -> None:
 def test_orders_are_approved_rejected_and_vetoed(desk: Desk) -> None:
     page, cluster = desk.page, desk.cluster
     page.go("pending")
-    cluster.create_key(name="payroll")
+    cluster.propose("key", "create", "payroll", "--purpose=decrypt", "--client=client")
     page.click("#inbox button.good")
     question = desk.confirm()
     assert "APPROVE" in question and "CREATE KEY payroll" in question
     assert decrypt(cluster, "batch=approved")
 
-    cluster.operator("key", "describe", "payroll", "--description", MARKUP)
+    cluster.propose("key", "describe", "payroll", "--description", MARKUP)
     page.wait_for("#inbox", "1 of 2 signatures")
     page.fill("#inbox input", MARKUP)
     page.click("#inbox button.bad")
@@ -418,11 +418,11 @@ def test_orders_are_approved_rejected_and_vetoed(desk: Desk) -> None:
     page.wait_for("#inbox", f"Rejected by operator-2: {MARKUP}")
     assert page.texts("main img, main b, main script") == overflowing(page) == []
 
-    cluster.operator("cooling-off", "set", "1h")
+    cluster.propose("cooling-off", "set", "1h")
     page.wait_for("#inbox", "COOLING-OFF")
     page.click("#inbox li:last-child button.good")
     desk.confirm()
-    cluster.operator("key", "grant", "payroll", "--new-client", f"mallory={BASE_POINT}")
+    cluster.propose("key", "grant", "payroll", "--new-client", f"mallory={BASE_POINT}")
     page.wait_for("#inbox", "ADD CLIENT mallory")
     page.click("#inbox li:last-child button.good")
     desk.type(desk.question()[1])

@@ -26,6 +26,8 @@ ROOT = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("QUORATE_BIN", ROOT / "target/debug"))
 # Seconds until a wait fails. Tests wait for events, so only a failing test takes this long.
 PATIENCE = 90
+# The exit code of a command whose order is not in effect yet.
+PENDING = 9
 COMPILE_PATIENCE = 900
 # The name of the key of the fixture `rsa_key`.
 RSA = "doors-rsa"
@@ -43,13 +45,14 @@ def run(
     cwd: Path | None = None,
     check: bool = True,
     timeout: int = PATIENCE,
+    code: int = 0,
 ) -> subprocess.CompletedProcess[bytes]:
-    """Runs a program to its end, with `env` added to the environment."""
+    """Runs a program to its end, with `env` added to the environment. `check` demands the exit `code`."""
     environment = {**os.environ, **(env or {})}
     result = subprocess.run(
         command, input=stdin, env=environment, cwd=cwd, capture_output=True, timeout=timeout
     )
-    if check and result.returncode != 0:
+    if check and result.returncode != code:
         raise RuntimeError(f"{command} exited with {result.returncode}: {result.stderr.decode()}")
     return result
 
@@ -239,6 +242,10 @@ class Cluster:
         """Runs `quorate` as the operator and returns its output."""
         return run(BIN / "quorate", "--home", self.path / "operator-1", *arguments).stdout
 
+    def propose(self, *arguments: Argument) -> bytes:
+        """Does `operator` for a command that leaves its order in the inbox or in a file."""
+        return run(BIN / "quorate", "--home", self.path / "operator-1", *arguments, code=PENDING).stdout
+
     def client(self, *arguments: Argument, stdin: bytes = b"") -> bytes:
         """Runs `quorate` with the identity that gateways use and returns its output."""
         return run(BIN / "quorate", "--home", self.home, *arguments, stdin=stdin).stdout
@@ -363,7 +370,7 @@ class Cluster:
             homes.append(("--home", home, "--from", home.rename(f"{home}.old")))
             files = ("--kek-file", f"{home}.kek", "--out", offers / f"{index}.qvol")
             run(node, "recovery", "prepare", *homes[-1], *files)
-        plan = json.loads(self.operator("--output=json", "recovery", "plan", offers, "--out", folder))
+        plan = json.loads(self.propose("--output=json", "recovery", "plan", offers, "--out", folder))
         for options, server in zip(homes, self.nodes.values(), strict=True):
             run(node, "recovery", "deal", folder, *options, "--consent", plan["recovery"])
             server.start()

@@ -8,7 +8,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from harness import BIN, Argument, Cluster, eventually, run, write_secret
+from harness import BIN, PENDING, Argument, Cluster, eventually, run, write_secret
 
 CUSTODIANS = {"carol": "CH", "dave": "NZ", "erin": "BR"}
 
@@ -20,12 +20,12 @@ class InsuredCluster(Cluster):
         super().__init__(path, nodes=5, threshold=3, operators=3)
         self.backup = path / "backup"
 
-    def quorate(self, operator: int, *arguments: Argument) -> Any:
+    def quorate(self, operator: int, *arguments: Argument, code: int = 0) -> Any:
         home = ("--home", self.path / f"operator-{operator}", "--output=json")
-        return json.loads(run(BIN / "quorate", *home, *arguments).stdout)
+        return json.loads(run(BIN / "quorate", *home, *arguments, code=code).stdout)
 
     def order(self, *command: Argument) -> None:
-        self.quorate(2, "order", "approve", self.quorate(1, *command)["order"], "--yes")
+        self.quorate(2, "order", "approve", self.quorate(1, *command, code=PENDING)["order"], "--yes")
 
     def start_backups(self) -> None:
         cards = [self.path / f"{name}.card" for name in CUSTODIANS]
@@ -49,10 +49,9 @@ class InsuredCluster(Cluster):
         home, endpoint = self.path / "coordinator", roster["coordinators"][0]["endpoint"]
         place = ("--name=coordinator-2", f"--endpoint={endpoint}", f"--listen={endpoint}")
         run(BIN / "quorate-coordinator", "init", "--home", home, *place, "--public-out", card)
-        plan = self.quorate(
-            1, "recovery", "plan", offers, self.backup, "--coordinator-file", card, "--out", folder
-        )
-        self.quorate(3, "recovery", "sign", folder, "--node-codes", codes, "--yes")
+        sources = (offers, self.backup, "--coordinator-file", card)
+        plan = self.quorate(1, "recovery", "plan", *sources, "--out", folder, code=PENDING)
+        self.quorate(3, "recovery", "sign", folder, "--node-codes", codes, "--yes", code=PENDING)
         deal = ("deal", folder, "--consent", plan["recovery"])
         for index in self.nodes:
             run(BIN / "quorate-node", "recovery", *deal, "--home", self.path / f"node-{index}")
@@ -62,8 +61,8 @@ class InsuredCluster(Cluster):
         for server in (*self.nodes.values(), self.coordinator):
             server.start()
         eventually(lambda: self.quorate(1, "recovery", "run", folder))
-        for operator in (1, 3):
-            self.quorate(operator, "recovery", "confirm", folder, "--yes")
+        for operator, code in ((1, PENDING), (3, 0)):
+            self.quorate(operator, "recovery", "confirm", folder, "--yes", code=code)
 
     def replace_client(self, *keys: str) -> None:
         """Makes `home` that of a new client with grants for these keys, and revokes the lost one."""

@@ -233,9 +233,10 @@ def test_lists_that_wait_their_turn_share_a_file(cluster: Cluster) -> None:
     assert number(last) == ca.listing()["last_list"]["number"]
 
 
-def test_folder_warns_of_a_store_key(cluster: Cluster) -> None:
+def test_folder_refuses_a_store_key(cluster: Cluster) -> None:
     warning = "--store-key has no effect on the folder"
-    assert warning in attempt(new_authority(cluster), "list --store-key unused")[1]
+    code, refusal = attempt(new_authority(cluster), "list --store-key unused")
+    assert code == 2 and "--store-key has no effect" in refusal
     create = (BIN / "quorate-gateway", "store", "create", "new", "--store-key=unused", "--home", cluster.home)
     refused = run(*create, check=False)
     assert refused.returncode == 78 and warning in refused.stderr.decode()

@@ -282,6 +282,6 @@ def test_signers_read_which_approvals_a_successor_escapes(cluster: Cluster) -> N
     )
     cluster.operator("client", "add", run(BIN / "quorate", *keygen).stdout.split()[0].decode())
     give = ("mandate", "give", prefix, "--client=escaping", "--quota=1", "--order-out", successor / "order")
-    cluster.operator(*give)
+    cluster.propose(*give)
     shown = " ".join(cluster.operator("order", "show", successor / "order").decode().split())
     assert f"key {prefix}k loses its approvals for uses by client escaping" in shown, shown

@@ -188,7 +188,7 @@ def test_a_grant_decides_by_principal(aws: XksClient, cluster: Cluster, tmp_path
     encrypted = aws.encrypt(key, SECRET, **bob)
     condition = f"aws.principal={ALICE}"
     order = tmp_path / "order"
-    cluster.grant(key, "--claim", condition, "--order-out", str(order))
+    cluster.propose("key", "grant", key, "--client=client", "--claim", condition, "--order-out", order)
     assert f"with claim {condition}" in cluster.operator("order", "show", order).decode()
     cluster.operator("order", "submit", order)
     # A renewal keeps the condition.

@@ -146,6 +146,8 @@ fn reference_names_the_settings_of_other_files() {
     let mut client = names("quorate-sdk/src/disk/home.rs", "ConfigFile");
     let workload = names("quorate-sdk/src/workload.rs", "WorkloadSettings");
     client.remove("workload");
+    // Stored homes may have this line, which selects nothing.
+    client.remove("_strict");
     client.extend(workload.iter().map(|name| format!("workload.{name}")));
     let mut issuer = names("quorate-issuer/src/rules.rs", "ProviderEntry");
     issuer.remove("rule");

@@ -273,8 +273,12 @@ def test_reports_show_the_rsa_key_and_not_its_carrier(
     fingerprint, carrier = f"sha256:{hashlib.sha256(der).hexdigest()}", client.key("legacy").public_key.hex()
     importing, refreshing = str(tmp_path / "import.order"), str(tmp_path / "refresh.order")
     source = ["--purpose", "sign", "--from", str(cluster.path / "legacy.pem")]
-    cluster.operator("key", "import", "again", "--client=client", *source, "--order-out", importing)
-    cluster.operator("share", "refresh", "legacy", "--order-out", refreshing)
+    for draft in (
+        ("key", "import", "again", "--client=client", *source, "--order-out", importing),
+        ("share", "refresh", "legacy", "--order-out", refreshing),
+    ):
+        with pytest.raises(RuntimeError, match="not in effect yet"):
+            cluster.operator(*draft)
     for command in (("key", "show", "legacy"), ("order", "show", importing), ("order", "show", refreshing)):
         text = cluster.operator(*command).decode()
         assert "rsa-2048" in text and fingerprint in text and "ed25519" not in text and carrier not in text

@@ -134,26 +134,32 @@ fn familiar_words_name_the_right_command() {
 }
 
 #[test]
-fn options_without_effect_are_warned_of() {
+fn own_option_without_effect_is_a_usage_error() {
     let home = ["--home", "/nonexistent"];
-    for (args, says) in [
-        (&["sign", "--key", "a", "--namespace", "git", "b"][..], "--namespace has no effect"),
-        (&["encrypt", "--key", "a", "--node", "node-1"], "--node has no effect"),
-        (&["share", "refresh", "a", "--at-once", "3"], "--at-once has no effect"),
-        (&["bench", "--key", "a", "--batch", "3"], "--batch has no effect"),
+    for (line, option) in [
+        ("sign --key a --namespace git b", "--namespace"),
+        ("share refresh a --at-once 3", "--at-once"),
+        ("share schedule a --every 1d --end-schedule", "--end-schedule"),
+        ("bench --key a --batch 3", "--batch"),
+        ("ca list --key a --records dir --store-key b", "--store-key"),
     ] {
-        let out = run(&[args, &home].concat());
+        let out = run(&[&Vec::from_iter(line.split(' '))[..], &home].concat());
         let error = text(&out.stderr);
-        assert!(error.starts_with("warning: ") && error.contains(says), "{args:?}: {error}");
-        assert!(error.contains("no home directory"), "the command goes on: {error}");
+        assert_eq!(out.status.code(), Some(2), "{line}: {error}");
+        assert!(error.contains(&format!("{option} has no effect")), "{line}: {error}");
     }
+    // Wrappers pass global options to every command.
+    let global = run(&[&["encrypt", "--key", "a", "--node", "node-1"][..], &home].concat());
+    let error = text(&global.stderr);
+    assert!(error.starts_with("warning: --node has no effect"), "{error}");
+    assert!(error.contains("no home directory"), "the command goes on: {error}");
     for effective in [
         &["sign", "--key", "a", "--format", "ssh", "--namespace", "git", "b"][..],
         &["share", "refresh", "--all", "--at-once", "3"],
         &["bench", "batch-decrypt", "--key", "a", "--batch", "3"],
     ] {
         let out = run(&[effective, &home].concat());
-        assert!(!text(&out.stderr).contains("warning"), "{}", text(&out.stderr));
+        assert!(!text(&out.stderr).contains("no effect"), "{}", text(&out.stderr));
     }
 }
 
@@ -169,7 +175,7 @@ fn who_stops_reading_hears_of_no_error() {
     }
     let (reader, writer) = pipe().expect("a pipe");
     drop(reader);
-    let warned = quorate(&["--home", &home, "decrypt", "--key", "a", "/nonexistent"])
+    let warned = quorate(&["--home", &home, "decrypt", "--node", "1", "/nonexistent"])
         .stderr(writer)
         .status()
         .expect("it runs");

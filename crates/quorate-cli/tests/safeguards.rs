@@ -59,6 +59,53 @@ async fn nothing_is_sealed_under_a_doomed_key() {
     running.expect("operator-1", "key cancel-deletion payroll", 0, "deletion is cancelled");
 }
 
+/// Returns the exit code of a command that does not fail: an order in a file is not in effect.
+fn exit_code(line: &str) -> i32 {
+    if line.contains("--order-out") || line.starts_with("order sign") { 9 } else { 0 }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn option_that_a_key_makes_void_is_refused() {
+    let running = Running::start().await;
+    running.run("operator-1", "key grant payroll --client client --claim user=ada", 0);
+    for line in [
+        "key rotate payroll --client client",
+        "key rotate payroll --grant-days 5",
+        "key schedule-rotation payroll --every 90d --client client",
+        "key grant payroll --client client --add-claim usr=bob",
+        "encrypt --key payroll --legal-authority court --legal-reference 7",
+    ] {
+        running.expect("operator-1", line, 2, "has no effect");
+    }
+    running.expect("operator-1", "--output json key show payroll", 0, r#""version": 1"#);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unsubmitted_and_unproven_orders_are_no_success() {
+    let running = Running::start().await;
+    running.run("operator-1", "key disable payroll --order-out disable.order", 9);
+    running.run("operator-1", "--unproven key describe payroll --tag a=b", 4);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_rule_and_late_veto_are_no_success() {
+    let running = Running::start().await;
+    let rule = running.run("operator-1", "--output json cooling-off set 1h", 0);
+    let rule = rule.split_once(r#""order": ""#).map(|(_, rest)| &rest[..64]).expect("an ID");
+    for id in [rule, &rule[..8]] {
+        running.expect("operator-1", &format!("order veto {id}"), 1, "too late");
+    }
+    running.run("operator-1", "mandate give shop/ --client client --quota 1", 8);
+    running.run("operator-1", "cooling-off set 0s", 8);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn history_in_json_has_all_kinds() {
+    let running = Running::start().await;
+    running.run("operator-1", "freeze key payroll --reason stolen", 0);
+    running.expect("operator-1", "--output json order list", 0, r#""kind": "freeze""#);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_fails_if_keys_cannot_be_listed() {
     let mut running = Running::start().await;
@@ -78,7 +125,7 @@ async fn orders_of_one_key_share_a_lane() {
         "key schedule-rotation payroll --every 90d --order-out b.order",
         "share refresh payroll --order-out c.order",
     ] {
-        running.run("operator-1", line, 0);
+        running.run("operator-1", line, 9);
     }
     // Each lane reports its first failure under its own name.
     running.stop_nodes().await;
@@ -117,7 +164,7 @@ async fn rotation_warns_that_signing_ends() {
         ("key rotate root", true),
         ("key create root --purpose sign --client client --version 3", true),
     ] {
-        let text = running.run("operator-1", line, 0);
+        let text = running.run("operator-1", line, exit_code(line));
         assert_eq!(text.contains("never sign"), warns, "{line}: {text}");
     }
 }
@@ -127,7 +174,7 @@ async fn rotation_warns_that_signing_ends() {
 async fn rotation_says_what_changes_for_callers() {
     let running = Running::start().await;
     let warnings = |home: &str, line: &str| -> Vec<String> {
-        let text = running.run(home, line, 0);
+        let text = running.run(home, line, exit_code(line));
         let effects = text.lines().filter_map(|l| l.strip_prefix("warning: after a rotation of "));
         effects.map(str::to_owned).collect()
     };

@@ -1,6 +1,6 @@
 //! Keys that were ordered and never created, and keys that exist already.
 
-use quorate_tests::{Cluster, json};
+use quorate_tests::{Cluster, json, left_pending_json};
 use std::process::Output;
 
 fn text(out: &Output) -> (String, String) {
@@ -53,7 +53,7 @@ fn creation_that_lacks_a_node_is_replaced_by_one_that_can_spare_it() {
             "--output json key create late --purpose decrypt --client client \
                 --acknowledge-fragile {more}"
         );
-        let id = json(&run("operator-1", &line))["order"].as_str().unwrap().to_owned();
+        let id = left_pending_json(&run("operator-1", &line))["order"].as_str().unwrap().to_owned();
         run("operator-2", &format!("order approve {id} --yes"))
     };
     let failed = create("--yes");

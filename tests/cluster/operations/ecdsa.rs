@@ -23,7 +23,8 @@ use std::{
 /// Runs a line of shell beside the cluster's homes. `client` and `operator` stand for `quorate`.
 pub(crate) fn shell(cluster: &Cluster, line: &str) -> Output {
     let functions = r#"client() { "$QUORATE" --home client "$@"; }
-        operator() { "$QUORATE" --home operator-1 "$@"; }"#;
+        operator() { "$QUORATE" --home operator-1 "$@"; }
+        pending() { code=0; "$@" || code=$?; [ $code = 9 ]; }"#;
     let mut shell = Command::new("sh");
     shell.arg("-exc").arg(format!("{functions}\n{line}")).env("QUORATE", binary("quorate"));
     shell.current_dir(cluster.home("")).output().unwrap()

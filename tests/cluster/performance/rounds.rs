@@ -3,7 +3,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, Tap, binary, eventually, json, ok, reserved_address, stderr};
+use quorate_tests::{
+    Cluster, Tap, binary, eventually, left_pending_json, ok, reserved_address, stderr,
+};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -39,7 +41,7 @@ fn before_and_after_costs_no_round() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
     let run = |home, line: &str| cluster.quorate(home, &Vec::from_iter(line.split(' ')), b"");
     let propose = |line: &str| {
-        let proposed = json(&run("operator-1", &format!("--output json {line}")));
+        let proposed = left_pending_json(&run("operator-1", &format!("--output json {line}")));
         proposed["order"].as_str().unwrap().to_owned()
     };
     let mut grant = String::new();

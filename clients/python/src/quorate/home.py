@@ -163,7 +163,7 @@ class Home:
             raise HomeError(f"{path}: fingerprint: expected 64 lower-case hexadecimal digits")
         if config.get("role") not in ("client", "operator"):
             raise HomeError(f'{path}: role: expected "client" or "operator"')
-        if not isinstance(config.get("strict", False), bool):  # only the command line uses its value
+        if not isinstance(config.get("strict", False), bool):  # stored homes may have this line
             raise HomeError(f"{path}: strict: expected true or false")
         renew = config.get("renew", [])
         if not isinstance(renew, list) or not all(isinstance(word, str) for word in renew):

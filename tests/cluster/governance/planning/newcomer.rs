@@ -1,6 +1,7 @@
 //! A new user reads only what is true, and what concerns them.
 
 use super::*;
+use quorate_tests::left_pending;
 
 /// Returns all that a command prints.
 fn said(output: &Output) -> String {
@@ -61,7 +62,10 @@ fn wrong_home_is_the_only_thing_said() {
     assert_eq!(serde_json::from_str::<Value>(&failure).unwrap()["error"]["code"], "rejected");
     ok(&run(cluster, "client", "key enable k"));
     let drafted = run(cluster, "client", "share refresh k --order-out FILE");
-    assert!(ok(&drafted).contains("written to") && !stderr(&drafted).contains("could not be read"));
+    assert!(
+        left_pending(&drafted).contains("written to")
+            && !stderr(&drafted).contains("could not be read")
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A signed plan that an offline node has stopped, and the files that follow it.
 
 use super::*;
+use quorate_tests::left_pending;
 
 const MANDATE: &str = "[mandates.\"app/\"]\nclient = \"shop\"\nquota = 5\n";
 
@@ -20,7 +21,7 @@ fn stopped_plan_blocks_no_revocation_and_is_superseded() {
     cluster.kill(3);
     let rule = "approvals = [{ client = \"crm\", approvers = [\"operator-3\"] }]\n";
     write(cluster, &format!("{head}{key}{rule}[keys.new]\n{MANDATE}"));
-    let id = ask(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
+    let id = propose(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
     let planned = ok(&run(cluster, "operator-2", "plan FILE"));
     assert!(planned.contains("OPEN") && !planned.contains("to propose this"), "{planned}");
     assert!(!run(cluster, "operator-2", "apply FILE --yes").status.success());
@@ -32,7 +33,7 @@ fn stopped_plan_blocks_no_revocation_and_is_superseded() {
     let (head, ended) = (head.replace(old, &new), MANDATE.replace('5', "0"));
     let rest = format!("{ended}[revoked]\n{old}\n");
     write(cluster, &format!("{head}{key}{rest}"));
-    ok(&run(cluster, "operator-3", "apply FILE --yes"));
+    left_pending(&run(cluster, "operator-3", "apply FILE --yes"));
     ok(&run(cluster, "operator-2", "apply FILE --yes"));
     assert!(!opens(cluster, "shop", &sealed) && opens(cluster, "next", &sealed));
 

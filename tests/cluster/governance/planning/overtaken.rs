@@ -40,7 +40,7 @@ fn what_needs_an_overtaken_creation_is_planned_anew() {
     let granting = ask(cluster, "plan FILE")["waiting"][0].take();
 
     let anew = run(cluster, "operator-1", "apply FILE --yes");
-    assert!(anew.status.success() && stderr(&anew).contains("planned anew"), "{anew:?}");
+    assert!(anew.status.code() == Some(9) && stderr(&anew).contains("planned anew"), "{anew:?}");
     assert!(!stderr(&anew).contains("tries again"), "{anew:?}");
     assert_exit(&run(cluster, "operator-2", "apply FILE --yes"), 8);
     let plan = ask(cluster, "plan FILE");

@@ -123,7 +123,7 @@ fn killed_apply_resumes_and_access_stays_between() {
         let rng = &mut StdRng::seed_from_u64(seed);
         let (to, earlier) = (World::random(rng), applied(cluster).len());
         write(cluster, &to.text(&head));
-        assert_eq!(ask(cluster, "apply FILE --yes")["stage"], "open", "seed {seed}");
+        assert_eq!(propose(cluster, "apply FILE --yes")["stage"], "open", "seed {seed}");
 
         // Each value that differs takes at least one order.
         let least = to.0.iter().filter(|(name, entries)| from.0[*name] != **entries).count();
@@ -142,7 +142,7 @@ fn killed_apply_resumes_and_access_stays_between() {
         }
 
         // The third operator needs no further signature.
-        let resumed = run(cluster, "operator-3", "--strict apply FILE --yes");
+        let resumed = run(cluster, "operator-3", "apply FILE --yes");
         assert_exit(&resumed, 0);
         assert_no_drift(cluster);
         assert_eq!(ask(cluster, "order pending"), json!([]), "seed {seed}");
