@@ -3,8 +3,8 @@ openapi: 3.0.3
 info:
   title: Quorate gateway
   version: '1'
-  description: 'The HTTP/JSON form of `quorate-gateway api`. A missing field or `null` is an empty one. The gateway also reads
-    names in snake_case, and URL-safe base64. Answers can gain fields.
+  description: 'The HTTP/JSON form of `quorate-gateway api`. A missing field or `null` is an empty one, but a `plaintext`
+    or `message` is required. The gateway also reads names in snake_case, and URL-safe base64. Answers can gain fields.
 
 
     `key` is a key''s name or alias. `context` is a set of public pairs that nodes log, and on which grants can set conditions.
@@ -1097,6 +1097,8 @@ components:
     EncryptRequest:
       type: object
       additionalProperties: false
+      required:
+      - plaintext
       properties:
         key:
           type: string
@@ -1104,7 +1106,7 @@ components:
         plaintext:
           type: string
           format: byte
-          nullable: true
+          nullable: false
           description: at most 2 MiB; a stream has no limit
         context:
           type: object
@@ -1251,6 +1253,8 @@ components:
     SignRequest:
       type: object
       additionalProperties: false
+      required:
+      - message
       properties:
         key:
           type: string
@@ -1258,7 +1262,7 @@ components:
         message:
           type: string
           format: byte
-          nullable: true
+          nullable: false
           description: nodes see it
         context:
           type: object
@@ -1290,6 +1294,8 @@ components:
     VerifyRequest:
       type: object
       additionalProperties: false
+      required:
+      - message
       properties:
         key:
           type: string
@@ -1297,7 +1303,7 @@ components:
         message:
           type: string
           format: byte
-          nullable: true
+          nullable: false
         signature:
           type: string
           format: byte
@@ -1370,6 +1376,8 @@ components:
     WrapRequest:
       type: object
       additionalProperties: false
+      required:
+      - plaintext
       properties:
         key:
           type: string
@@ -1377,7 +1385,7 @@ components:
         plaintext:
           type: string
           format: byte
-          nullable: true
+          nullable: false
           description: at most 64 KiB
         context:
           type: object
@@ -1522,16 +1530,21 @@ components:
           $ref: '#/components/schemas/ApprovalOptions'
     DecryptResult:
       type: object
+      description: Has either a plaintext, or an error with its code.
       required:
-      - plaintext
       - error
+      - code
       properties:
         plaintext:
           type: string
           format: byte
+          description: absent if the item has failed
         error:
           type: string
-          description: empty if the item was decrypted
+          description: the message; empty if the item was decrypted
+        code:
+          type: string
+          description: as in `quorate-error-code`; empty if the item was decrypted
     DecryptBatchResponse:
       type: object
       required:
@@ -1874,6 +1887,8 @@ components:
     SignMessageRequest:
       type: object
       additionalProperties: false
+      required:
+      - message
       properties:
         key:
           type: string
@@ -1881,7 +1896,7 @@ components:
         message:
           type: string
           format: byte
-          nullable: true
+          nullable: false
           description: at most 64 KiB; nodes see it
         context:
           type: object
@@ -1983,6 +1998,8 @@ components:
     VerifyMessageRequest:
       type: object
       additionalProperties: false
+      required:
+      - message
       properties:
         key:
           type: string
@@ -1990,7 +2007,7 @@ components:
         message:
           type: string
           format: byte
-          nullable: true
+          nullable: false
         signature:
           type: string
           format: byte
@@ -2125,6 +2142,8 @@ components:
     EncryptOaepRequest:
       type: object
       additionalProperties: false
+      required:
+      - plaintext
       properties:
         key:
           type: string
@@ -2132,7 +2151,7 @@ components:
         plaintext:
           type: string
           format: byte
-          nullable: true
+          nullable: false
           description: at most the bytes of the modulus, less 2 and twice those of a digest of `hash`
         version:
           type: integer

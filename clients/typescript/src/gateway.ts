@@ -383,8 +383,9 @@ export const MESSAGES: Record<string, Record<string, Field>> = {
     approval: { type: "ApprovalOptions" },
   },
   DecryptResult: {
-    plaintext: { type: "bytes", isRequired: true },
+    plaintext: { type: "bytes" },
     error: { type: "string", isRequired: true },
+    code: { type: "string", isRequired: true },
   },
   DecryptBatchResponse: {
     results: { type: "DecryptResult", isList: true, isRequired: true },

@@ -259,10 +259,14 @@ export interface DecryptBatchRequest {
   approval?: ApprovalOptions | undefined;
 }
 
+/** Has either a plaintext, or an error with its code. */
 export interface DecryptResult {
-  plaintext: Bytes;
-  /** empty if the item was decrypted */
+  /** absent if the item has failed */
+  plaintext?: Bytes | undefined;
+  /** the message; empty if the item was decrypted */
   error: string;
+  /** as in `quorate-error-code`; empty if the item was decrypted */
+  code: string;
 }
 
 export interface DecryptBatchResponse {
