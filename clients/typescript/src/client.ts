@@ -3,7 +3,14 @@ import { Deadline } from "./deadline.js";
 import { QuorateError } from "./error.js";
 import { Calls, type Method } from "./gateway.js";
 import type { ApprovalOptions, ItemError, StreamRequest } from "./messages.js";
-import { CALL_OPTIONS, type CallOptions, CLIENT_OPTIONS, type ClientOptions, type Result, type Source } from "./options.js";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  CLIENT_OPTIONS,
+  type ClientOptions,
+  type Result,
+  type Source,
+} from "./options.js";
 import { isRepeatable, retrying } from "./retry.js";
 import { stream } from "./streams.js";
 import { readObject, Transport } from "./transport.js";
