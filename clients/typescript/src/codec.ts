@@ -9,21 +9,22 @@ export type Fields = Record<string, unknown>;
 /** Checks a message, and returns a copy for JSON.stringify. Errors name the field, and never its value. */
 export function encode(type: string, message: unknown, path = "request"): Fields {
   const fields = MESSAGES[type] ?? {};
-  expectFields(message, Object.keys(fields), path);
+  const given = expectFields(message, Object.keys(fields), path);
   const encoded: Fields = {};
   for (const [name, field] of Object.entries(fields)) {
-    const value = message[name];
+    const value = given[name];
     if (value !== undefined || field.isRequired) encoded[name] = encodeField(field, value, `${path}.${name}`);
   }
   return encoded;
 }
 
 /** Refuses other fields than the known ones. A context under a wrong name, or among options, would bind nothing. */
-export function expectFields(value: unknown, known: readonly string[], path: string): asserts value is Fields {
+export function expectFields(value: unknown, known: readonly string[], path: string): Fields {
   expect(isRecord(value), path, "a plain object");
   for (const name in value) {
     expect(known.includes(name), path, `free of unknown fields, but has ${JSON.stringify(name)}`);
   }
+  return value;
 }
 
 function encodeField(field: Field, value: unknown, path: string): unknown {
