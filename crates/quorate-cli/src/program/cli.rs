@@ -178,7 +178,7 @@ pub(crate) enum Command {
     /// Verify a signature under a key of this cluster; needs no quorum
     ///
     /// A version that is disabled or scheduled for deletion is refused. If the cluster does not
-    /// answer, the last state that this home has seen decides.
+    /// answer, the last state that this home has seen decides for three days.
     Verify(Verify),
     /// Issue a JSON Web Token; needs a quorum of nodes
     Jwt(Box<Jwt>),
