@@ -30,7 +30,7 @@ pub use network::{CENTRE, Cut, Network};
 pub use output::{
     exited, json, left_pending, left_pending_json, left_unproven, left_waiting, ok, stderr,
 };
-pub use plan::Plan;
+pub use plan::{Plan, withhold_refresh_rule};
 pub use ports::{reserve, reserve_configured, reserved_address};
 pub use rounds::{Defect, Tap};
 pub use tail::LogTail;
@@ -124,6 +124,7 @@ impl Cluster {
             binaries: None,
             clocks: false,
             clocks_off: 0,
+            has_refresh_rule: false,
             // Tracing the network libraries too would slow every test down.
             coordinator_log: "info,quorate=trace",
         }
@@ -211,11 +212,14 @@ impl Cluster {
         let address = reserved_address().to_string();
         let name = if name.is_empty() { format!("node-{index}") } else { name.to_owned() };
         let card = self.home(&format!("{name}.card"));
+        // As at the other local nodes, the key lies in the home, so that tests can copy both.
+        let kek = format!("--kek-file={}", self.home(&name).join("kek").display());
         let out = Command::new(binary("quorate-node"))
             .args(["init", "--name", &name, "--endpoint", &address, "--listen", &address])
             .args(["--index", &index.to_string(), "--provider", "Neuland"])
             .args(["--home-jurisdiction", "NZ", "--location", "NZ"])
             .args(more)
+            .args((!more.contains(&"--passphrase-file")).then_some(kek))
             .arg("--public-out")
             .arg(&card)
             .arg("--home")

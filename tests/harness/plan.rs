@@ -21,6 +21,7 @@ pub struct Plan {
     pub(crate) clocks: bool,
     /// How far the clocks are from the machine's at the start, in milliseconds.
     pub(crate) clocks_off: i64,
+    pub(crate) has_refresh_rule: bool,
     /// The coordinator's log filter.
     pub(crate) coordinator_log: &'static str,
 }
@@ -44,6 +45,14 @@ impl Plan {
     #[must_use]
     pub fn clocks(mut self) -> Self {
         self.clocks = true;
+        self
+    }
+
+    /// The nodes get the refresh rule that `cluster init` signs. Without it, shares change only when
+    /// the test says so, however far it moves the clocks.
+    #[must_use]
+    pub fn refresh_rule(mut self) -> Self {
+        self.has_refresh_rule = true;
         self
     }
 
@@ -90,6 +99,9 @@ impl Plan {
             .output()
             .expect("quorate runs");
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        if !self.has_refresh_rule {
+            withhold_refresh_rule(&root);
+        }
         let ports = ports::reserve_configured(&root);
         let mut cluster = self.run(dir, root, None);
         cluster.ports = ports;
@@ -116,6 +128,7 @@ impl Plan {
             node.args(["--provider", &format!("Provider {index}")]);
             let place = ["NZ", "CH", "IS", "DE", "NO", "CA", "JP"][usize::from(index) % 7];
             node.args(["--home-jurisdiction", place, "--location", place]);
+            node.arg("--kek-file").arg(root.join(format!("node-{index}/kek")));
             lay_out(node, &root.join(format!("node-{index}")), index, &card);
             init.arg("--node-file").arg(card);
         }
@@ -133,6 +146,9 @@ impl Plan {
                 let to = home.join("orders").join(order.file_name());
                 fs::copy(order.path(), to).expect("it is copied");
             }
+        }
+        if !self.has_refresh_rule {
+            withhold_refresh_rule(&root);
         }
         self.run(dir, root, Some(network))
     }
@@ -160,6 +176,20 @@ impl Plan {
         cluster.start_coordinator();
         cluster.wait_until_serving();
         cluster
+    }
+}
+
+/// Removes the signed refresh rule from the homes of a cluster that has not run yet.
+///
+/// # Panics
+/// If the directory cannot be read.
+pub fn withhold_refresh_rule(root: &Path) {
+    for home in fs::read_dir(root).expect("the cluster's directory") {
+        let rule = home.expect("an entry").path().join("orders/002-refresh-rule.json");
+        // Only nodes have it, and earlier releases sign none.
+        if rule.exists() {
+            fs::remove_file(rule).expect("it is removed");
+        }
     }
 }
 

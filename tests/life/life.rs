@@ -150,6 +150,7 @@ impl Life {
         self.check_before(step)?;
         self.steps.push(step);
         self.catch_up_before(step)?;
+        self.end_spent_backup_before(step)?;
         self.world.note(&format!("==== {} {step:?}", self.steps.len()));
         let before = self.model.clone();
         if before.waiting.is_empty() {

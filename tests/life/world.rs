@@ -79,6 +79,8 @@ impl World {
             dir,
         };
         world.run("quorate cluster init --local 5 --threshold 3 --operators 3 --coordinators 1 --dir c").ok()?;
+        // A life starts and ends the refresh rule by steps of its own.
+        quorate_tests::withhold_refresh_rule(&world.path("c"));
         world.ports = quorate_tests::reserve_configured(&world.path("c")).into();
         for entry in fs::read_dir(world.path("c"))? {
             let entry = entry?;

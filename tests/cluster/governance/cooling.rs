@@ -198,6 +198,7 @@ fn add_node(cluster: &Cluster, index: u16, land: &str) {
     let mut init = Command::new(binary("quorate-node"));
     init.args(["init", "--name", &name, "--endpoint", &address, "--listen", &address]);
     init.args(["--provider", &name, "--home-jurisdiction", land, "--location", land]);
+    init.arg("--kek-file").arg(cluster.home(&format!("{name}.kek")));
     ok(&init.args(["--public-out", &card, "--home"]).arg(cluster.home(&name)).output().unwrap());
     resume(cluster, &["cluster", "add", "--node-file", &card]);
 }

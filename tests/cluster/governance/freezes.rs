@@ -18,8 +18,39 @@ fn the_freeze(cluster: &Cluster) -> (String, usize) {
 }
 
 fn administer(cluster: &Cluster, node: u16, args: &[&str]) {
+    ok(&as_administrator(cluster, node, args));
+}
+
+fn as_administrator(cluster: &Cluster, node: u16, args: &[&str]) -> Output {
     let home = cluster.home(&format!("node-{node}"));
-    ok(&Command::new(binary("quorate-node")).args(args).arg("--home").arg(home).output().unwrap());
+    Command::new(binary("quorate-node")).args(args).arg("--home").arg(home).output().unwrap()
+}
+
+#[test]
+#[ignore = "ci"]
+fn administrator_freezes_the_named_key_or_fails() {
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    cluster.key("payroll-2026");
+    ok(&cluster.operator(&["key", "describe", "payroll-2026", "--alias", "payroll"]));
+    let sealed = cluster.encrypt("payroll-2026", b"secret");
+    let freeze = |name| ["freeze", "--key", name, "--reason", "stolen"];
+    [1, 2].into_iter().for_each(|node| administer(&cluster, node, &freeze("payroll")));
+    assert!(refusal(&cluster.decrypt(&sealed)).contains("stolen"));
+    administer(&cluster, 1, &["thaw", "--key", "payroll"]);
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
+
+    let mistyped = as_administrator(&cluster, 3, &freeze("payrol"));
+    assert_eq!(mistyped.status.code(), Some(64), "{}", stderr(&mistyped));
+    assert!(!cluster.home("node-3/frozen").exists());
+    administer(&cluster, 3, &[&freeze("payrol")[..], &["--unchecked"]].concat());
+
+    // A stopped node cannot look the name up, and still gets its freeze.
+    cluster.stop(1);
+    let unconfirmed = as_administrator(&cluster, 1, &freeze("payroll-2026"));
+    assert_eq!(unconfirmed.status.code(), Some(1), "{}", stderr(&unconfirmed));
+    cluster.start_node(1);
+    cluster.wait_until_serving();
+    assert!(refusal(&cluster.decrypt(&sealed)).contains("stolen"));
 }
 
 #[test]

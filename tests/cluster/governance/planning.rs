@@ -21,11 +21,21 @@ use quorate_tests::{Cluster, eventually, json, ok, stderr};
 use serde_json::{Value, json};
 use std::{fs, process::Output, time::Duration};
 
-/// Runs a command line in a home. `FILE` stands for the cluster's file.
+/// Runs a command line in a home. `FILE` stands for the cluster's file, and `PART` for a copy that is
+/// partial unless it says otherwise.
 fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
-    let file = file(cluster);
-    let words: Vec<_> =
-        line.split(' ').map(|w| if w == "FILE" { file.as_str() } else { w }).collect();
+    let (file, part) = (file(cluster), cluster.home(&format!("{home}.toml")).display().to_string());
+    if line.contains("PART") {
+        let text = fs::read_to_string(&file).unwrap();
+        let first = if text.contains("authoritative") { "" } else { "authoritative = false\n" };
+        fs::write(&part, format!("{first}{text}")).unwrap();
+    }
+    let resolve = |word| match word {
+        "FILE" => file.as_str(),
+        "PART" => part.as_str(),
+        other => other,
+    };
+    let words: Vec<_> = line.split(' ').map(resolve).collect();
     cluster.quorate(home, &words, b"")
 }
 
@@ -118,7 +128,7 @@ fn assert_exit(output: &Output, code: i32) {
 fn assert_no_drift(cluster: &Cluster) {
     let mut check = None;
     eventually("the nodes agree", || {
-        let output = check.insert(run(cluster, "operator-3", "--output json plan FILE --check"));
+        let output = check.insert(run(cluster, "operator-3", "--output json plan PART --check"));
         let plan: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         plan["unknown"][0].is_null() && plan["waiting"][0].is_null()
     });
@@ -176,7 +186,7 @@ fn twenty_keys_take_one_apply_and_approval() {
     cluster.kill(5);
     let cluster = &cluster;
     write(cluster, &text);
-    let drift = run(cluster, "operator-3", "plan FILE --check");
+    let drift = run(cluster, "operator-3", "plan PART --check");
     assert_exit(&drift, 6);
     assert!(String::from_utf8_lossy(&drift.stdout).contains("no answer from node-5"));
 
@@ -197,7 +207,7 @@ fn twenty_keys_take_one_apply_and_approval() {
 
     // An application's key is no drift, and no file states it.
     ok(&run(cluster, "c9", "key create app/own --purpose decrypt"));
-    assert_eq!(ask(cluster, "plan FILE --check")["left_alone"], json!(["client client"]));
+    assert_eq!(ask(cluster, "plan PART --check")["left_alone"], json!(["client client"]));
     write(cluster, &format!("{text}[keys.\"app/own\"]\n"));
     let refused = run(cluster, "operator-1", "apply FILE --yes");
     assert!(stderr(&refused).contains("an application has made app/own"), "{}", stderr(&refused));
@@ -205,12 +215,12 @@ fn twenty_keys_take_one_apply_and_approval() {
     assert_exit(&run(cluster, "operator-1", "plan FILE --export"), 2);
     fs::remove_file(file(cluster)).unwrap();
     ok(&run(cluster, "operator-1", "plan FILE --export"));
-    assert_eq!(ask(cluster, "plan FILE --check")["left_alone"], json!([]));
+    assert_eq!(ask(cluster, "plan PART --check")["left_alone"], json!([]));
     assert!(!fs::read_to_string(file(cluster)).unwrap().contains("app/own"));
 
     // A file with one new key leaves 20 keys, 11 clients, the group and the mandate as they are.
     ok(&apply(cluster, "[keys.late]\npurpose = \"decrypt\"\nthreshold = 3\nallow_absent = 1\n"));
-    assert_eq!(ask(cluster, "plan FILE --check")["left_alone"].as_array().unwrap().len(), 33);
+    assert_eq!(ask(cluster, "plan PART --check")["left_alone"].as_array().unwrap().len(), 33);
     assert!(opens(cluster, "c1", &k1) && opens(cluster, "c9", &seal(cluster, "app/own")));
     write(cluster, &text);
     assert_no_drift(cluster);
@@ -234,4 +244,26 @@ fn other_file_signs_nothing(cluster: &Cluster, text: &str, id: &str) {
     assert_eq!(pending.as_array().unwrap().len(), 1);
     assert_eq!(pending[0]["signed_by"], json!(["operator-1"]));
     write(cluster, text);
+}
+
+#[test]
+#[ignore = "ci"]
+fn check_fails_on_access_that_the_file_omits() {
+    let cluster = &Cluster::of(3).threshold(2).start();
+    cluster.key("payroll");
+    ok(&run(cluster, "operator-1", "plan FILE --export"));
+    ok(&run(cluster, "operator-1", "plan FILE --check"));
+    let exported = fs::read_to_string(file(cluster)).unwrap();
+    let (shortened, _) = exported.split_once("[keys.payroll]").unwrap();
+    write(cluster, shortened);
+    assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 6);
+    assert!(!exported.contains("\"off\""), "nobody has decided that: {exported}");
+
+    let unstated = shortened.replace("authoritative = true", "");
+    write(cluster, &unstated);
+    let checked = run(cluster, "operator-1", "plan FILE --check");
+    assert_exit(&checked, 6);
+    assert!(stderr(&checked).contains("authoritative = false"), "{}", stderr(&checked));
+    assert_exit(&run(cluster, "operator-1", "apply FILE --yes"), 0);
+    assert_exit(&run(cluster, "operator-1", "plan PART --check"), 0);
 }

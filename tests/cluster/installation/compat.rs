@@ -380,7 +380,7 @@ fn stored_plans_and_gateway_stores_hold() {
     let rsa = cluster.client(&["decrypt", "--key", "inbox", &path(&cluster, "inbox.rsa")], b"");
     assert!(ok(rsa) == made(&cluster, "plain.txt"));
     // The reader finds the rules and the mandate as the file states them.
-    ok(cluster.quorate("auditor", &["plan", "--check", &path(&cluster, "cluster.toml")], b""));
+    ok(cluster.quorate("auditor", &["plan", "--check", &partial_file(&cluster)], b""));
 
     let restore = ["store", "copy", "copy.store", "--to", "restored/", "--store-key", "vault"];
     ok(gateway(&cluster, &restore).output().unwrap());
@@ -442,7 +442,7 @@ fn stored_vetoes_waits_and_rollbacks_hold() {
 #[ignore = "long"]
 fn reader_is_not_denied_after_a_restart() {
     let mut cluster = Cluster::of(4).open_pack(WITH_PLANS, DAY / 2);
-    let file = path(&cluster, "cluster.toml");
+    let file = partial_file(&cluster);
     // The coordinator's first reading of the readers finds no node.
     cluster.stop_coordinator();
     (1..=4).for_each(|node| assert!(cluster.stop(node).success()));
@@ -562,4 +562,12 @@ fn both_open(cluster: &Cluster, args: &[&str], sealed: &[u8], part: &str) {
     for (release, out) in [("earlier", earlier), ("today's", today)] {
         assert!(out.stdout == plain, "{release} client, upgrading {part}: {}", stderr(&out));
     }
+}
+
+/// Returns a copy of the pack's `cluster.toml` which says that it omits the keys.
+fn partial_file(cluster: &Cluster) -> String {
+    let stored = std::fs::read_to_string(path(cluster, "cluster.toml")).expect("the stored file");
+    let copy = path(cluster, "partial.toml");
+    std::fs::write(&copy, format!("authoritative = false\n{stored}")).expect("a writable file");
+    copy
 }

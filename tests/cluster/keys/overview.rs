@@ -27,7 +27,7 @@ fn reports_name_the_refresh_rule_and_no_epoch() {
     let file = cluster.home("cluster.toml");
     run(&format!("plan {} --export", file.display()));
     let stated = std::fs::read_to_string(&file).expect("the exported file");
-    let stated = stated.replace("refresh_every = \"off\"", "refresh_every = \"30d\"");
+    let stated = stated.replace("# refresh_every", "refresh_every");
     std::fs::write(&file, stated).expect("a writable file");
     run(&format!("apply {} --yes", file.display()));
     for (line, names_rule) in [

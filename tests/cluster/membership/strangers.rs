@@ -86,6 +86,9 @@ fn init(cluster: &Cluster, program: &str, name: &str, address: &str, more: &str)
     let card = cluster.home(&format!("{name}.card")).display().to_string();
     let mut init = Command::new(binary(program));
     init.args(["init", "--name", name, "--endpoint", address, "--listen", address]);
+    if program == "quorate-node" {
+        init.arg("--kek-file").arg(cluster.home(&format!("{name}.kek")));
+    }
     init.args(more.split_whitespace()).args(["--public-out", &card, "--home"]);
     ok(&init.arg(cluster.home(name)).output().expect("the program runs"));
     card

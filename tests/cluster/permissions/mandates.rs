@@ -188,6 +188,7 @@ fn keys_outlast_their_signers_and_a_restore() {
     Reader::new(&mut cluster, &RESTORE_ALONE).finish();
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
     operator(&cluster, give);
+    operator(&cluster, "backup stop");
     ok(&holder(&cluster, "key rotate pods/a"));
     assert!(ok(&holder(&cluster, "key describe pods/a --tag after=restore")).contains("kept"));
 }

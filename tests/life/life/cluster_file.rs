@@ -19,7 +19,10 @@ struct Toml(String);
 impl Life {
     pub(super) fn write_file(&self, path: &str, file: &File) -> Result {
         let mut toml = Toml::default();
-        toml.state("authoritative", file.is_authoritative.then_some(true));
+        toml.state(
+            "authoritative",
+            (!self.model.is_earlier_release).then_some(file.is_authoritative),
+        );
         self.write_rules(&mut toml, file);
         self.write_clients(&mut toml, file);
         file.keys.keys().for_each(|name| self.write_key(&mut toml, file, *name));

@@ -256,9 +256,8 @@ impl Life {
     fn make_node(&self, node: u8) -> Result<&str> {
         self.discard("successor")?;
         let place = self.world.place(node)?;
-        self.world
-            .run(&format!("quorate-node init --home successor {place} --public-out successor/card"))
-            .ok()?;
+        let files = "--home successor --kek-file successor/kek --public-out successor/card";
+        self.world.run(&format!("quorate-node init {files} {place}")).ok()?;
         Ok("successor/card")
     }
 

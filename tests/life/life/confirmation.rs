@@ -48,7 +48,7 @@ impl Life {
 
     /// The whole copies of withdrawals leave with their last signer, so their proposer gives them up.
     fn confirm_as(&self, home: &str, line: &str) -> Result<Ran> {
-        let ran = self.world.quorate(home, line);
+        let ran = self.confirm_keeping(home, line);
         let partial = ran.json()["partly_signed_withdrawals"].take();
         if self.model.operators[1] == 2 || list(&partial).next().is_none() {
             return Ok(ran);
@@ -56,12 +56,41 @@ impl Life {
         for hash in list(&partial).map(text) {
             fs::remove_file(self.world.path(&format!("{home}/withdrawals/{hash}.partial")))?;
         }
-        Ok(self.world.quorate(home, line))
+        Ok(self.confirm_keeping(home, line))
+    }
+
+    /// Operators keep each partly signed restriction that they have not dropped.
+    fn confirm_keeping(&self, home: &str, line: &str) -> Ran {
+        let ran = self.world.quorate(home, line);
+        if !ran.stderr.contains("--keep ID") {
+            return ran;
+        }
+        let undecided = entries(&ran.stderr, "with enough signatures").into_iter();
+        let options: String = undecided.map(|(_, id)| format!(" --keep {id}")).collect();
+        self.world.quorate(home, &format!("{line}{options}"))
+    }
+
+    /// A backup that a recovery has paused prevents new keys. So operators end it before their next
+    /// decision, unless that is about backups.
+    pub(super) fn end_spent_backup_before(&mut self, step: Step) -> Result {
+        let can_wait = match step {
+            Step::Inbox(decision) | Step::File(decision) | Step::Plan(decision) => {
+                decision == Decision::StartBackups && self.model.cooling.is_empty()
+            }
+            Step::Check | Step::Doctor | Step::ExportFile | Step::Wait | Step::Month => true,
+            Step::Stop(_) | Step::Start(_) | Step::Rescue(_) | Step::Restore(_) => true,
+            _ => step.is_edit() || self.model.recovery.is_some(),
+        };
+        if self.model.has_spent_backup && !can_wait {
+            self.order(&self.command(Decision::StopBackups)?)?.exits(&[0, UNPROVEN])?;
+            self.model.has_spent_backup = false;
+        }
+        Ok(())
     }
 
     pub(super) fn confirm_last(&mut self) -> Result {
         let confirm =
-            |life: &Self| life.world.quorate(&life.operator(), &life.recovery().1.confirmation);
+            |life: &Self| life.confirm_keeping(&life.operator(), &life.recovery().1.confirmation);
         let mut ran = confirm(self);
         // No key is enabled before the own nodes have the restrictions.
         if ran.code == UNPROVEN && self.model.lacks_own_nodes() {

@@ -400,12 +400,14 @@ impl Life {
 
     /// The model's settings are on or off. Another value of one must be a change too.
     fn check_edits(&self, exported: &str, unedited: &Value) -> Result {
+        let lines = exported.split_inclusive('\n');
+        let stated: String = lines.filter(|line| !line.starts_with('#')).collect();
         let enabled = self.model.keys.iter().filter(|(_, key)| !key.is_disabled);
         let headings = enabled.map(|(name, _)| format!("[keys.{name}]\n"));
         let disablings = headings.map(|old| (old.clone(), old + "disabled = true\n"));
         let edits = EDITS.into_iter().map(|(old, new)| (old.into(), new.into())).chain(disablings);
-        for (old, new) in edits.filter(|(old, _)| exported.contains(old)) {
-            fs::write(self.world.path("edited.toml"), exported.replacen(&old, &new, 1))?;
+        for (old, new) in edits.filter(|(old, _)| stated.contains(old)) {
+            fs::write(self.world.path("edited.toml"), stated.replacen(&old, &new, 1))?;
             // A rule may forbid what has to be ordered again, such as a mandate.
             let ran =
                 self.world.quorate(&self.operator(), "plan edited.toml").exits(&[0, USAGE])?;

@@ -107,7 +107,8 @@ impl Life {
             fs::rename(self.world.path(&home), self.world.path(&format!("{old}/{node}")))?;
             let source = if disks.is_empty() { self.world.place(node)? } else { disks };
             let line = format!(
-                "quorate-node recovery prepare --home {home} {source} --out offers/{node}.qvol"
+                "quorate-node recovery prepare --home {home} --kek-file {home}/kek {source} \
+                 --out offers/{node}.qvol"
             );
             codes.push(self.world.run(&line).ok()?.digits_after("code ")?);
         }

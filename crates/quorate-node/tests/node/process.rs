@@ -79,7 +79,7 @@ fn usage_and_configuration_errors_have_distinct_codes() {
 #[test]
 fn init_prints_its_card_and_never_overwrites() {
     let dir = tempfile::tempdir().unwrap();
-    let (home, card) = (dir.path().join("n"), dir.path().join("public"));
+    let [home, card, kek] = ["n", "public", "kek"].map(|name| dir.path().join(name));
     let args = [
         "init",
         "--home",
@@ -96,6 +96,8 @@ fn init_prints_its_card_and_never_overwrites() {
         "DE",
         "--public-out",
         card.to_str().unwrap(),
+        "--kek-file",
+        kek.to_str().unwrap(),
     ];
     let made = output(&args);
     assert_eq!(code(&made), 0, "{}", String::from_utf8_lossy(&made.stderr));
@@ -105,6 +107,30 @@ fn init_prints_its_card_and_never_overwrites() {
     assert!(String::from_utf8_lossy(&again.stderr).contains("never overwritten"));
     // Without a roster it cannot run.
     assert_eq!(code(&output(&["run", "--home", home.to_str().unwrap()])), 78);
+}
+
+#[test]
+fn new_home_needs_a_named_key_encryption_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |line: &str| {
+        node(&Vec::from_iter(line.split(' '))).current_dir(dir.path()).output().unwrap()
+    };
+    let place = "--name n --endpoint n:1 --provider P --home-jurisdiction NO --location DE";
+    let prepare = format!("recovery prepare --home prepared --index 1 --out n.qvol {place}");
+    for (home, line) in [("made", &format!("init --home made {place}")), ("prepared", &prepare)] {
+        let refused = run(line);
+        assert_eq!(code(&refused), 64, "{line}");
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("--kek-file"));
+        assert!(!dir.path().join(home).exists());
+        assert_eq!(code(&run(&format!("{line} --kek-file {home}.kek"))), 0);
+        assert!(dir.path().join(format!("{home}.kek")).exists());
+        assert!(!dir.path().join(home).join("kek").exists());
+    }
+    // A prepared home keeps its key, and does not pretend to take another.
+    for (option, expected) in [("", 0), (" --kek-file prepared.kek", 0), (" --kek-file other", 78)]
+    {
+        assert_eq!(code(&run(&format!("{prepare}{option}"))), expected, "{option}");
+    }
 }
 
 #[test]

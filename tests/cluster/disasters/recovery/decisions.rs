@@ -1,8 +1,10 @@
 //! Decisions that were only signed, and restrictions that a key must not outrun, in one restore.
 
 use super::{
-    PLAINTEXT, RESTORE_TOGETHER, Reader, appoint_custodians, assert_opens, file, quorate,
-    runbook::{admit_leaver, order},
+    PLAINTEXT, RESTORE_TOGETHER, Reader, appoint_custodians, assert_opens, file,
+    late::{administer, after, prepare},
+    quorate,
+    runbook::{admit_leaver, order, stop_backups},
     wipe_servers,
 };
 use crate::keys::holders::{assert_has, ends};
@@ -11,6 +13,7 @@ use std::fs;
 
 const ALICE: &str = "operator-1";
 const BOB: &str = "operator-2";
+const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
 
 #[test]
@@ -80,11 +83,69 @@ fn restore_keeps_exactly_what_was_in_effect() {
     assert_has(&ends(&cluster.decrypt(&living), REFUSED), "disabled");
     order(&cluster, "key enable living");
     assert_opens(&cluster, &living);
+    stop_backups(&cluster);
     order(&cluster, "key create reused --purpose decrypt --client client");
     assert!(!quorate(&cluster, ALICE, &format!("order submit {stale}")).status.success());
     assert_opens(&cluster, &cluster.encrypt("reused", PLAINTEXT.as_bytes()));
-    let created = quorate(&cluster, ALICE, "key create new --purpose decrypt --client client");
-    assert_has(&stderr(&created), "a recovery has paused backups");
+}
+
+#[test]
+#[ignore = "ci"]
+fn recovery_leaves_proposals_and_backups_to_operators() {
+    let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
+    let give = |cluster: &Cluster, line: &str| {
+        let id = after(&printed(&quorate(cluster, ALICE, line)), "order approve ");
+        quorate(cluster, BOB, &format!("order approve {id} --yes"))
+    };
+    ok(&give(&cluster, "key create files --purpose decrypt --client client"));
+    let files = cluster.encrypt("files", PLAINTEXT.as_bytes());
+    ok(&give(&cluster, &appoint_custodians(&cluster)));
+    let [approval, wait] =
+        ["key require-approval files --approver operator-3", "cooling-off set 14d --key files"]
+            .map(|line| after(&printed(&quorate(&cluster, ALICE, line)), "order approve "));
+
+    fs::write(cluster.home("node-3/frozen"), "").unwrap();
+    let (codes, dir) = (prepare(&mut cluster, "old", &[1, 2, 3]), file(&cluster, "old"));
+    let plan = quorate(&cluster, ALICE, &format!("recovery plan {dir}.offers --out {dir}"));
+    let digits = after(&printed(&plan), "\nrecovery ");
+    quorate(&cluster, BOB, &format!("recovery sign {dir} --node-codes {codes} --yes"));
+    for node in 1..=3 {
+        administer(&cluster, node, Some("old"), &["deal", &dir, "--consent", &digits]);
+        cluster.start_node(node);
+    }
+    let run = format!("recovery run {dir}");
+    eventually("the run", || quorate(&cluster, ALICE, &run).status.success());
+
+    let confirm = |home, options: &str| {
+        quorate(&cluster, home, &format!("recovery confirm {dir} --yes{options}"))
+    };
+    for options in [String::new(), format!(" --drop {approval}")] {
+        let refusal = ends(&confirm(ALICE, &options), USAGE);
+        assert_has(refusal.split_once("were in force: ").unwrap().1, &wait[..8]);
+    }
+    assert!(!fs::exists(format!("{dir}/confirm/{ALICE}.qvol")).unwrap(), "nothing is signed");
+    let both = confirm(ALICE, &format!(" --drop {approval} --drop {wait} --keep {wait}"));
+    assert_has(&stderr(&both), "both kept and dropped");
+    let chosen = format!(" --drop {approval} --keep {wait}");
+    assert_has(&printed(&confirm(ALICE, &chosen)), &format!("--keep {wait}"));
+    ends(&confirm(BOB, ""), USAGE);
+    ok(&confirm(BOB, &chosen));
+    cluster.wait_until_serving();
+    assert_opens(&cluster, &files);
+    assert_has(&ok(&quorate(&cluster, ALICE, "cooling-off show")), "files");
+    assert_has(&ok(&quorate(&cluster, ALICE, "freeze list")), "administrator of node-3");
+    fs::remove_file(cluster.home("node-3/frozen")).unwrap();
+
+    let refused = give(&cluster, "key create new --purpose decrypt --client client");
+    assert!(!refused.status.success());
+    assert_has(&printed(&refused), "backups are paused since a recovery");
+    assert!(!cluster.client(&["encrypt", "--key", "new"], b"unsaved").status.success());
+    stop_backups(&cluster);
+    ok(&give(&cluster, "key create later --purpose decrypt --client client"));
+}
+
+fn printed(output: &std::process::Output) -> String {
+    format!("{}{}", stderr(output), String::from_utf8_lossy(&output.stdout))
 }
 
 /// Freezes and deletes the key `reused`. Returns the file of an unsubmitted order that disables it.

@@ -53,7 +53,7 @@ fn older_backup_is_refused_and_keeps_what_its_signers_have_signed() {
     order(&cluster, "key create later --purpose decrypt --client client");
     decide(&cluster, "key require-approval later --approver operator-3", &[ALICE, BOB]);
     // Their last signer takes no part in the recovery.
-    decide(&cluster, "cooling-off set 24h --key frozen", &[ALICE, CAROL]);
+    let wait = decide(&cluster, "cooling-off set 24h --key frozen", &[ALICE, CAROL]);
     let halt = decide(&cluster, "freeze key halted --reason flood", &[BOB, CAROL]);
     // Nobody approves this one, but the home cannot know that.
     let abandoned = "--output json key require-approval open --approver operator-1";
@@ -73,9 +73,9 @@ fn older_backup_is_refused_and_keeps_what_its_signers_have_signed() {
     assert_has(&ends(&reader.attempt().output().unwrap(), VERIFICATION), "--accept-older-backup");
     reader.add_option("recovery sign", "--accept-older-backup");
     let drop = format!("--drop {}", abandoned["order"].as_str().unwrap());
-    reader.add_option("recovery confirm", &drop);
+    reader.add_option("recovery confirm", &format!("{drop} --keep {wait} --keep {halt}"));
     let review = reader.stop_after("recovery confirm");
-    let (_, unsigned) = review.split_once("WARNING: no source has these").unwrap();
+    let (_, unsigned) = review.split_once("PARTLY SIGNED: no source has these").unwrap();
     let (unsigned, _) = unsigned.split_once("DROPPED").unwrap();
     assert!(unsigned.contains(&halt[..8]) && unsigned.matches("  order ").count() == 2, "{review}");
     reader.finish();
@@ -184,7 +184,7 @@ fn second_recovery_keeps_what_an_unconfirmed_one_has_taken_from_a_home() {
         eventually("the run", || quorate(&cluster, ALICE, &run).status.success());
         // Without `--yes` it only shows the review.
         let review = stderr(&quorate(&cluster, BOB, &format!("recovery confirm {dir}")));
-        let (_, unsigned) = review.split_once("WARNING: no source has these").expect(&review);
+        let (_, unsigned) = review.split_once("PARTLY SIGNED: no source has these").expect(&review);
         assert_has(unsigned.split("  order ").next().unwrap(), "ruled");
         sources = format!(" {dir}");
     }

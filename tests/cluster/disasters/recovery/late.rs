@@ -136,7 +136,9 @@ pub(super) fn prepare(cluster: &mut Cluster, name: &str, disks: &[u16]) -> Strin
     let codes = [1, 2, 3].map(|node| {
         let [home, old] = ["node", name].map(|prefix| cluster.home(&format!("{prefix}-{node}")));
         fs::rename(home, old).unwrap();
-        let step = ["prepare", "--out", &file(cluster, &format!("{name}.offers/{node}.qvol"))];
+        let kek = cluster.home(&format!("node-{node}/kek")).display().to_string();
+        let offer = file(cluster, &format!("{name}.offers/{node}.qvol"));
+        let step = ["prepare", "--kek-file", &kek, "--out", &offer];
         // The first run only gives the new home the settings of the old one.
         administer(cluster, node, Some(name), &step);
         after(&administer(cluster, node, disks.contains(&node).then_some(name), &step), "\ncode ")

@@ -98,6 +98,9 @@ fn old_committee_needs_consent(cluster: &Cluster) {
 fn administrator(cluster: &Cluster, step: &str, node: u16, disk: &str) -> Command {
     let mut command = Command::new(binary("quorate-node"));
     command.args(["recovery", step, "--home"]).arg(cluster.home(&format!("rented-{node}")));
+    if step == "prepare" {
+        command.arg("--kek-file").arg(cluster.home(&format!("rented-{node}.kek")));
+    }
     command.arg("--from").arg(cluster.home(disk));
     command
 }

@@ -16,6 +16,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+const KEK: &str = "/etc/quorate/kek";
+
 /// Follows one route to its end, and pauses wherever the test wants to look.
 pub(crate) struct Reader<'a> {
     pub(super) cluster: &'a mut Cluster,
@@ -165,7 +167,11 @@ impl<'a> Reader<'a> {
             Party::Custodian(name) => command.replace("carol", name),
             Party::Node(index) => {
                 let node = self.roster.nodes.iter().find(|node| node.index.get() == *index);
-                as_node(command, node.unwrap())
+                // The old homes of a local cluster have their keys inside, so the prose asks for one.
+                let lacks_kek = command.contains("recovery prepare") && !command.contains(KEK);
+                let option = if lacks_kek { format!(" --kek-file {KEK}") } else { String::new() };
+                as_node(&format!("{command}{option}"), node.unwrap())
+                    .replace(KEK, &format!("{home}.kek"))
                     .replace(" --from /var/lib/quorate-node", &self.old_disks(*index))
                     .replace("/var/lib/quorate-node", &home)
             }

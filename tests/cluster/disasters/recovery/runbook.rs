@@ -107,9 +107,10 @@ fn older_copies_replace_three_lost_disks() {
     fs::write(reader.cluster.home("node-1/frozen"), "").unwrap();
     let refusal = refused_attempt(&reader, "RECOVERY", WRONG_DIGITS);
     assert_has(&refusal, "nothing was dealt");
-    assert_has(&refusal, "has frozen every key");
     assert_eq!(fs::read(&identity).unwrap(), unretired);
 
+    assert_has(&reader.stop_after("recovery deal"), "has frozen every key");
+    fs::remove_file(reader.cluster.home("node-1.new/frozen")).unwrap();
     reader.stop_before("systemctl start");
     for node in [1, 5] {
         let (home, cluster) = (format!("node-{node}.old"), &mut *reader.cluster);
@@ -237,6 +238,7 @@ fn paper_and_backup_outlast_ransomware() {
     assert_opens(&cluster, &second);
     suites.assert_unchanged(&cluster);
     assert_leaver_is_out(&cluster, &first);
+    stop_backups(&cluster);
     assert_administrable(&cluster, &first);
 }
 
@@ -330,6 +332,11 @@ pub(super) fn submit(cluster: &Cluster, command: &str) -> std::process::Output {
     left_pending(&quorate(cluster, ALICE, &format!("{command} --order-out {orders}")));
     left_pending(&quorate(cluster, BOB, &format!("order sign {orders} --yes")));
     quorate(cluster, BOB, &format!("order submit {orders}"))
+}
+
+/// Ends the backups that a recovery has paused, and which prevent new keys until then.
+pub(super) fn stop_backups(cluster: &Cluster) {
+    super::backup_contents::decide(cluster, "backup stop", &[ALICE, BOB]);
 }
 
 /// Adds the client `leaver`, which can use `files`.

@@ -19,7 +19,7 @@ fn plan_shows_what_other_versions_gain_and_lose() {
     for part in ["client crm, also the other versions", "client shop, the versions that it has"] {
         assert!(changes.contains(part), "{changes}");
     }
-    assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 6);
+    assert_exit(&run(cluster, "operator-1", "plan PART --check"), 6);
 
     // The versions of a new schedule must not outlast the grant that the file states.
     let text = fs::read_to_string(file(cluster)).unwrap();

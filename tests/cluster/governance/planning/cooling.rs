@@ -51,7 +51,7 @@ fn gains_wait_and_losses_act_at_once() {
     assert_exit(&apply(cluster, &text(head, "2d", ["g c d", "c d e"], ["a", "e"])), 8);
     assert_eq!([holders(&x), holders(&y)], ["acd", "cd"]);
     assert_eq!(changes(cluster), [""; 0]);
-    assert_exit(&run(cluster, "operator-3", "plan FILE --check"), 6);
+    assert_exit(&run(cluster, "operator-3", "plan PART --check"), 6);
     assert_exit(&run(cluster, "operator-3", "--strict apply FILE --yes"), 8);
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
 

@@ -75,7 +75,7 @@ fn doctor_names_risks_and_readers_only_read() {
     let tasks = report["tasks"].as_array().unwrap().iter().map(|task| task["name"].clone());
     let due = ["fetch_backup", "check_seeds", "rehearse_restore", "verify_logs", "rotate_identity"];
     assert_eq!(tasks.filter(|name| name != "replace_seeds").collect::<Value>(), json!(due));
-    assert_exit(&run(cluster, "ci", "plan FILE --check"), 0);
+    assert_exit(&run(cluster, "ci", "plan PART --check"), 0);
     for (home, line, gaps) in
         [("operator-1", "--direct doctor", "unchecked"), ("app", "cluster status", "omitted")]
     {
@@ -85,7 +85,7 @@ fn doctor_names_risks_and_readers_only_read() {
     }
 
     write(cluster, &text.replace("[\"app\"]", "[\"app\", \"ci\"]"));
-    assert_exit(&run(cluster, "ci", "plan FILE --check"), 6);
+    assert_exit(&run(cluster, "ci", "plan PART --check"), 6);
     let before = ask(cluster, "key list");
     for line in [
         "apply FILE --yes",

@@ -103,7 +103,7 @@ fn equal_plans_end_in_one() {
     // The oldest plan's author approves the next, and withdraws their own.
     assert_exit(&run(cluster, author(0), "--strict apply FILE --yes"), 0);
     assert_no_drift(cluster);
-    let planned = ok(&run(cluster, author(0), "plan FILE --check"));
+    let planned = ok(&run(cluster, author(0), "plan PART --check"));
     assert!(planned.contains("STALE") && !planned.contains("DIFFERS"), "{planned}");
     assert_exit(&run(cluster, author(2), "--strict apply FILE"), 0);
     assert_eq!(ask(cluster, "order pending"), json!([]));

@@ -24,6 +24,34 @@ fn assert_all_are_refreshed(cluster: &Cluster, versions: &[&str]) {
 }
 
 #[test]
+#[ignore = "ci"]
+fn new_cluster_refreshes_until_operators_end_that() {
+    let mut cluster = Cluster::of(3).threshold(2).clocks().refresh_rule().start();
+    let exported = |cluster: &Cluster| {
+        let _ = fs::remove_file(file(cluster));
+        ok(&run(cluster, "operator-1", "plan FILE --export"));
+        fs::read_to_string(file(cluster)).unwrap()
+    };
+    let text = exported(&cluster);
+    assert!(text.contains("\nrefresh_every = \"30d\""), "{text}");
+    cluster.key("k");
+    let before = epochs(&cluster)["k 1"];
+    cluster.pass(Duration::from_hours(31 * 24));
+    eventually("the refresh", || epochs(&cluster).get("k 1") > Some(&before));
+
+    // The nodes read the founders' rule again at every start.
+    write(&cluster, "[rules]\nrefresh_every = \"off\"\n");
+    ok(&run(&cluster, "operator-1", "apply FILE --yes"));
+    for node in 1..=3 {
+        cluster.stop(node);
+        cluster.start_node(node);
+    }
+    cluster.wait_until_serving();
+    let text = exported(&cluster);
+    assert!(text.contains("\nrefresh_every = \"off\""), "{text}");
+}
+
+#[test]
 #[ignore = "long"]
 fn rule_covers_later_keys_and_outlasts_rosters() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().log_filter("info").start();
@@ -51,7 +79,7 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
     assert_all_are_refreshed(cluster, &versions);
     assert!(opens(cluster, "client", &early));
     assert!(sealed.iter().all(|(client, sealed)| opens(cluster, client, sealed)));
-    assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 0);
+    assert_exit(&run(cluster, "operator-1", "plan PART --check"), 0);
 
     let findings = || ask(cluster, "doctor FILE").to_string();
     eventually("no refresh is overdue", || findings().contains("shares are refreshed every"));
