@@ -75,7 +75,12 @@ impl Admin<'_> {
         self.admit(&order).await?;
         let outcome = self.deliver(signed, None, &|_| {}).await?;
         if outcome == CarriedOut::Applied {
-            if let Some(cause) = self.proof(&order).await?.and_then(|proof| proof.shortfall) {
+            let shortfall = match self.proof(&order).await? {
+                Some(proof) => proof.shortfall,
+                None if self.operator.accepts_unproven() => None,
+                None => Some(Error::Invalid("nodes prove an order only to operators".into())),
+            };
+            if let Some(cause) = shortfall {
                 return Err(AdminError::Unproven(order.hash(), Box::new(cause)));
             }
             self.still_stands(&order).await?;
