@@ -164,7 +164,7 @@ def test_effects_of_states_and_digests() -> None:
     assert effect(replace(state, disabled=(1,)), state) == Effect.GIVES
     assert effect(state, replace(state, deletion=1)) == both
     assert effect(replace(state, deletion=1), state) == Effect.CANCELS
-    usual, digests = (Access("k", 1, (Grant(Grantee("g"), operations=o),)) for o in ((), ("sign-digest",)))
+    usual, digests = (Access("k", 1, (Grant(Grantee("g"), operations=o),)) for o in (None, ("sign-digest",)))
     assert effect(usual, digests) == both
 
 
@@ -220,10 +220,10 @@ def test_state_needs_the_word_of_t_nodes() -> None:
 
 def test_coordinator_invents_no_refusal_or_success() -> None:
     with pytest.raises(QuotaError, match=r"^full$"):
-        holder(Relay({1: Ruling.QUOTA, 2: Ruling.QUOTA})).create("shop/a")
+        holder(Relay({1: Ruling.QUOTA, 2: Ruling.QUOTA})).create("shop/a", "decrypt")
     for relay in too_few(Ruling.QUOTA):
         with pytest.raises(VerificationError, match="does not verify"):
-            holder(relay).create("shop/a")
+            holder(relay).create("shop/a", "decrypt")
     for relay in too_few(Ruling.HELD):
         with pytest.raises(PartyError):
             holder(relay).disable("shop/a")
@@ -241,7 +241,7 @@ def test_only_members_prove_a_withdrawal() -> None:
 def test_bad_arguments_are_refused_before_submission() -> None:
     mandated = holder(Relay(dict.fromkeys(range(1, 5), Ruling.HELD)))
     for error, call in (
-        (NoMandateError, lambda: mandated.create("shop/")),
+        (NoMandateError, lambda: mandated.create("shop/", "decrypt")),
         (OutsideMandateError, lambda: mandated.create("shop/a", "derive")),
         (OutsideMandateError, lambda: mandated.tag("shop/a", "quorate:canaries", "yes")),
         (InvalidError, lambda: mandated.create("shop/a", "encrypt")),
@@ -252,6 +252,28 @@ def test_bad_arguments_are_refused_before_submission() -> None:
     ):
         with pytest.raises(error):
             call()
+
+
+def test_new_key_needs_a_purpose_or_a_suite() -> None:
+    mandated = holder(Relay({1: Ruling.QUOTA, 2: Ruling.QUOTA}))
+    with pytest.raises(InvalidError, match="choose `wrap`"):
+        mandated.create("shop/a")
+    # The nodes' ruling shows that an order was made.
+    with pytest.raises(QuotaError):
+        mandated.create("shop/a", suite="tdh2-ristretto255")
+
+
+@pytest.mark.parametrize("empty", [{"operations": ()}, {"claims": (("user", ()),)}])
+def test_empty_lists_of_a_grant_are_refused(empty: dict[str, Any]) -> None:
+    mandated = holder(Relay(dict.fromkeys(range(1, 5), Ruling.HELD)))
+    with pytest.raises(InvalidError, match="must not be empty"):
+        mandated.grant("shop/a", Grant(Grantee("readers"), **empty))
+
+
+def test_signed_grant_keeps_its_empty_lists() -> None:
+    grant = Grant(Grantee("readers"), claims=(("user", None),))
+    assert grant.to_bytes() == replace(grant, operations=(), claims=(("user", ()),)).to_bytes()
+    assert Grant.read(Reader(grant.to_bytes())) == grant
 
 
 def freeze(until: int | None) -> bytes:

@@ -12,14 +12,15 @@ mod total_loss;
 use crate::commands::key::create::{Create, KeyCreate};
 use quorate_types::{Purpose, Suite};
 
-/// The arguments of `key create NAME --yes`, which grants the key to all clients.
+/// The arguments of `key create NAME --client client --yes`, for the client of a local cluster.
 pub(crate) fn new_key(name: &str, purpose: Purpose, suite: Option<Suite>) -> Create {
     let key = KeyCreate {
         name: name.to_owned(),
-        purpose,
+        purpose: Some(purpose),
+        client: vec!["client".to_owned()],
         suite: suite.into(),
         yes: true,
         ..KeyCreate::default()
     };
-    Create { key, is_example: true, ..Create::default() }
+    Create { key, ..Create::default() }
 }

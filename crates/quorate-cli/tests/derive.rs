@@ -46,7 +46,7 @@ async fn lying_node_is_named_and_secret_correct() {
     let operator = demo::operator(cluster.home("operator-1"));
     assert_eq!(operator.output, Output::Text);
     let mut create = demo::key_create("ids");
-    create.purpose = Purpose::Derive;
+    create.purpose = Some(Purpose::Derive);
     cmd::key::create(&operator, &create).await.unwrap();
 
     let client = Client::open(cluster.home("client")).unwrap();

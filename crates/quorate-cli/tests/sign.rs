@@ -68,7 +68,7 @@ async fn lying_signer_is_named_and_signature_valid() {
     let operator = demo::operator(cluster.home("operator-1"));
     assert_eq!(operator.output, Output::Text);
     let mut create = demo::key_create("release");
-    create.purpose = Purpose::Sign;
+    create.purpose = Some(Purpose::Sign);
     cmd::key::create(&operator, &create).await.unwrap();
 
     let client = Client::open(cluster.home("client")).unwrap();

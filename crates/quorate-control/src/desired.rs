@@ -95,6 +95,8 @@ impl Desired {
         source.check_cluster(snapshot.cluster.fingerprint())?;
         let desired = Self { is_authoritative: file.authoritative, ..Self::default() };
         let mut resolver = Resolver { source, snapshot, desired };
+        // A mistyped default must show before the first key that needs it.
+        file.defaults.purpose.iter().try_for_each(|word| resolver.purpose(word).map(drop))?;
         file.revoked.values().try_for_each(|key| resolver.add_revoked(key))?;
         resolver.add_clients()?;
         resolver.add_rules(&file.rules)?;

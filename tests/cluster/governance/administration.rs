@@ -8,12 +8,13 @@ use quorate_client::{
     CarriedOut, Client, EncryptionContext, ErrorKind, IdentityKey, KeyName, Millis, Operator,
     Purpose, SignatureFileError,
     admin::{
-        Admin, AdminError, Change, Clients, NewGrant, NewKey, NewShares, NewVersion,
+        Admin, AdminError, Change, Clients, NewGrant, NewKey, NewShares, NewVersion, Nodes,
         RotationSchedule, Threshold,
     },
+    board::NewMandate,
     minisign,
     operator::Via,
-    types::{Disabled, GroupMember, Order, Repeat, SignedOrder},
+    types::{Disabled, Grantee, GroupMember, Order, Repeat, SignedOrder},
 };
 use quorate_tests::Cluster;
 use std::time::SystemTime;
@@ -72,6 +73,7 @@ async fn create_and_grant(team: &Team<'_>, client: &Client, name: &KeyName) -> V
     let mut key = NewKey::new(name.clone(), Purpose::Decrypt);
     assert!(matches!(team.admin.create_key(&key).await, Err(AdminError::NoThreshold(5))));
     key.threshold = Threshold::Exactly(3);
+    empty_lists_are_refused(team, client, &key).await;
     let order = team.admin.create_key(&key).await.unwrap();
     let alone = team.admin.execute(&order).await;
     assert!(matches!(alone, Err(AdminError::Call(e)) if e.kind() == ErrorKind::Rejected));
@@ -84,6 +86,24 @@ async fn create_and_grant(team: &Team<'_>, client: &Client, name: &KeyName) -> V
     team.decide(team.admin.grant(name, &grant).await).await;
     let key = client.key(name.as_str()).await.unwrap();
     key.encrypt(SECRET, &EncryptionContext::default()).unwrap()
+}
+
+async fn empty_lists_are_refused(team: &Team<'_>, client: &Client, key: &NewKey) {
+    let is_refused = |error: AdminError| error.to_string().contains("must not be empty");
+    let mut nowhere = key.clone();
+    nowhere.nodes = Nodes::Indices(Vec::new());
+    assert!(team.admin.create_key(&nowhere).await.is_err_and(is_refused));
+
+    let (client, name) = (client.identity(), "client".parse().unwrap());
+    let holder = Grantee::Client { client, name };
+    let mut mandate = NewMandate::new("shop/".parse().unwrap(), holder, 1);
+    mandate.threshold = key.threshold;
+    let (mut no_suite, mut no_committee) = (mandate.clone(), mandate);
+    no_suite.suites.clear();
+    no_committee.committees.clear();
+    for mandate in [no_suite, no_committee] {
+        assert!(Box::pin(team.admin.give_mandate(&mandate)).await.is_err_and(is_refused));
+    }
 }
 
 async fn rotate_and_move(team: &Team<'_>, name: &KeyName) {

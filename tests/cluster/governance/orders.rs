@@ -1,6 +1,10 @@
 //! Orders that several operators sign: what each of them is shown, and many at once.
 
 use quorate_tests::{Cluster, ok, stderr};
+use quorate_types::{
+    Action, Format, Order, SignedOrder,
+    armor::{self, Title},
+};
 use serde_json::{Value, json};
 use std::{process::Output, time::Duration};
 
@@ -115,23 +119,43 @@ fn signers_see_changes_to_the_current_epoch() {
 
 #[test]
 #[ignore = "ci"]
-fn default_grant_to_all_clients_warns() {
+fn new_key_needs_a_purpose_and_named_clients() {
     let cluster = Cluster::of(3).threshold(2).operators(3).start();
-    let order = path(&cluster, "order");
-    let warnings = |options: &[&str]| {
-        let create = ["key", "create", "demo", "--order-out", order.as_str()];
-        let out = cluster.operator(&[&create[..], options].concat());
-        ok(&out);
-        stderr(&out)
-    };
-    let plain = warnings(&[]);
-    assert!(plain.contains("demo to every known client, without end; --client"), "{plain}");
-    let limited = warnings(&["--grant-days", "9"]);
-    assert!(limited.contains("demo to every known client; --client"), "{limited}");
-    let named = warnings(&["--client", "client"]);
-    assert!(!named.contains("every known client"), "{named}");
+    let (order, secret) = (path(&cluster, "order"), path(&cluster, "secret"));
+    std::fs::write(&secret, format!("05{:062}", 0)).expect("a file");
+    for command in [&["create", "demo"][..], &["import", "demo", "--from", &secret, "--scalar"]] {
+        let draft = |options: &[&str]| {
+            cluster.operator(&[&["key"], command, &["--order-out", &order], options].concat())
+        };
+        for (options, advice) in [
+            (&["--purpose", "wrap"][..], "--client NAME"),
+            (&["--purpose", "wrap", "--yes"], "--no-client"),
+            (&["--client", "client"], "choose `wrap`"),
+            (&["--client", "client", "--hybrid"], "Choose `decrypt` only if"),
+        ] {
+            let refused = draft(options);
+            assert_eq!(refused.status.code(), Some(2), "{command:?} {options:?}");
+            assert!(stderr(&refused).contains(advice), "{}", stderr(&refused));
+            assert!(
+                !std::path::Path::new(&order).exists(),
+                "a refused command has written an order"
+            );
+        }
+        for (option, clients) in [("--no-client", 0), ("--client=client", 1)] {
+            ok(&draft(&["--purpose", "wrap", option]));
+            let text = std::fs::read_to_string(&order).expect("an order");
+            let signed: SignedOrder = armor::read(Title::ORDER, &text).expect("an order's text");
+            let grants = match Order::from_bytes(&signed.0.body).expect("an order's body").action {
+                Action::CreateKey(create) => create.grants,
+                Action::ImportKey(import) => import.create.grants,
+                other => panic!("the order creates no key: {other:?}"),
+            };
+            assert_eq!(grants.len(), clients, "{command:?} {option}");
+            std::fs::remove_file(&order).expect("a file");
+        }
+    }
 
-    // The client has the key by default, so a grant to it changes nothing.
+    // The client has the key from its creation, so a grant to it changes nothing.
     both(&cluster, &order, &["key", "create", "demo", "--purpose=decrypt", "--client=client"]);
     let file = path(&cluster, "grant");
     let out =

@@ -26,7 +26,7 @@ from .key_state import KeyState
 from .oaep import DEFAULT_OAEP, Oaep
 from .overview import CiphertextKey, KeySummary
 from .request import encode_context
-from .revising import _canonical, _check_grant, _suite
+from .revising import _canonical, _check_grant, _kind
 from .rsa import RsaMessage, as_message
 from .wire import Reader, check_key_name
 
@@ -348,8 +348,8 @@ class AsyncMandated:
         start()
         return self._session.engine.holder()
 
-    async def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:
-        suite = _suite(purpose, suite)
+    async def create(self, name: str, purpose: str | None = None, *, suite: str | None = None) -> Key:
+        suite, purpose = _kind(purpose, suite)
         return await self._session.key(self._holder.create(check_key_name(name), purpose, suite))
 
     async def rotate(self, name: str, *, from_version: int | None = None) -> Key:

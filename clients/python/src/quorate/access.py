@@ -42,15 +42,15 @@ class Grant:
     to: Grantee
     #: The end, in milliseconds since 1970.
     until: int | None = None
-    #: The allowed operations. An empty list allows all but `sign-digest`.
-    operations: tuple[str, ...] = ()
+    #: The allowed operations, at least one. `None` allows all but `sign-digest`.
+    operations: tuple[str, ...] | None = None
     #: Entries that the encryption context must have. The value `None` allows any.
     required: tuple[tuple[str, str | None], ...] = ()
     #: The most items that each node answers. 0 is no limit.
     per_minute: int = 0
     per_day: int = 0
-    #: Claims that a request must have, each with its allowed values.
-    claims: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    #: Claims that a request must have, each with at least one allowed value, or `None` for any.
+    claims: tuple[tuple[str, tuple[str, ...] | None], ...] = ()
 
     @classmethod
     def read(cls, r: Reader) -> Grant:
@@ -64,28 +64,29 @@ class Grant:
         ascending(claims, "required claims", lambda claim: claim[0])
         if "sign-commit" in operations:
             raise CodecError("operations: signing is granted as one operation")
-        return cls(to, until, tuple(operations), tuple(required), per_minute, per_day, tuple(claims))
+        return cls(to, until, tuple(operations) or None, tuple(required), per_minute, per_day, tuple(claims))
 
     def to_bytes(self) -> bytes:
         """Encodes the grant, whose lists may be in any order."""
         required = sorted(self.required, key=_rank)
-        claims = [(name, [string(v) for v in sorted(values)]) for name, values in sorted(self.claims)]
+        claims = sorted((name, sorted(values or ())) for name, values in self.claims)
         return (
             self.to.to_bytes()
             + optional(self.until, u64)
-            + listed(sorted(map(operation_code, self.operations)))
+            + listed(sorted(map(operation_code, self.operations or ())))
             + listed([string(name) + optional(value, string) for name, value in required])
             + u32(self.per_minute)
             + u32(self.per_day)
-            + listed([string(name) + listed(values) for name, values in claims])
+            + listed([string(name) + listed([string(v) for v in values]) for name, values in claims])
         )
 
     def is_within(self, other: Grant) -> bool:
         """Returns whether it has every condition of `other`, in the way that nodes compare grants."""
+        operations = set(self.operations or ())
         if other.operations:
-            has_operations = bool(self.operations) and set(self.operations) <= set(other.operations)
+            has_operations = bool(operations) and operations <= set(other.operations)
         else:
-            has_operations = "sign-digest" not in self.operations
+            has_operations = "sign-digest" not in operations
         limits = ((self.per_minute, other.per_minute), (self.per_day, other.per_day))
         return (
             self.to.id == other.to.id
@@ -145,6 +146,6 @@ def _rank(required: tuple[str, str | None]) -> tuple[str, bool, str]:
     return name, value is not None, value or ""
 
 
-def _read_claim(r: Reader) -> tuple[str, tuple[str, ...]]:
+def _read_claim(r: Reader) -> tuple[str, tuple[str, ...] | None]:
     name = r.text(64, "name of a claim")
-    return name, tuple(r.many(32, "values of a claim", lambda r: r.text(2048, "value of a claim")))
+    return name, tuple(r.many(32, "values of a claim", lambda r: r.text(2048, "value of a claim"))) or None

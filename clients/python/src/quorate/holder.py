@@ -29,7 +29,7 @@ from .errors import (
 from .key_state import KeyState
 from .mandates import HolderOrder
 from .orders import ALLOWS_ABSENCE
-from .revising import Effect, _check_grant, _suite, revise
+from .revising import Effect, _check_grant, _kind, revise
 from .roster import ZEROS
 
 #: The milliseconds by which a client's earlier order must precede a call to be no rival of it.
@@ -54,13 +54,16 @@ class Mandated:
             self._office = office
 
     @on_either_engine
-    def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:
-        """Creates a key to `decrypt`, `sign`, `derive` or `wrap`. The holder can use it when this returns.
+    def create(self, name: str, purpose: str | None = None, *, suite: str | None = None) -> Key:
+        """Creates a key to `wrap`, `decrypt`, `sign` or `derive`. The holder can use it when this returns.
+
+        State a purpose, or a suite that implies one. To encrypt data, choose `wrap`, since anybody can write
+        ciphertexts for a key to `decrypt`.
 
         Of several calls for one name, one creates the key and the others raise `KeyExistsError`. A call
         finishes what an interrupted one has begun.
         """
-        kind, begun, unfinished = (_suite(purpose, suite), purpose), self._office.now(), None
+        kind, begun, unfinished = _kind(purpose, suite), self._office.now(), None
         for _ in range(ATTEMPTS):
             errand = Errand(self._office, name)
             key, is_taken = _order(errand, 1, kind, unfinished)

@@ -82,19 +82,40 @@ def _attempt(errand: Errand, claim: Effect, edit: Edit[V]) -> V | None:
     return None
 
 
-def _suite(purpose: str, suite: str | None) -> str:
-    """Returns the suite of a new key, and refuses one that no mandate makes."""
-    if purpose not in SUITE_OF:
+def _kind(purpose: str | None, suite: str | None) -> tuple[str, str]:
+    """Returns the suite and the purpose of a new key, and refuses those that no mandate makes."""
+    if purpose is not None and purpose not in SUITE_OF:
         raise InvalidError(f"a purpose is one of {', '.join(SUITE_OF)}")
     if suite is not None and suite.startswith("rsa-"):
         raise InvalidError("a mandate makes no RSA keys: operators create or import them with `quorate key`")
     if suite is not None and suite not in SUITES.values():
         raise InvalidError(f"a suite is one of {', '.join(SUITES.values())}")
-    return suite or SUITE_OF[purpose]
+    if purpose is not None:
+        return suite or SUITE_OF[purpose], purpose
+    if suite is None:
+        raise InvalidError(
+            "a new key needs a purpose or a suite, and keeps that choice permanently. To encrypt data, "
+            "choose `wrap`: only granted clients can then write ciphertexts. Choose `decrypt` only if "
+            "senders must encrypt offline or without a grant: anybody can then write ciphertexts. The other "
+            "purposes are `sign` and `derive`"
+        )
+    return suite, next((usual for usual in ("decrypt", "derive") if SUITE_OF[usual] == suite), "sign")
 
 
 def _check_grant(grant: Grant) -> Grant:
-    if not set(grant.operations) <= set(OPERATIONS.values()):
+    # In a signed grant an empty list stands for all, which a caller whose list has run empty does not mean.
+    if grant.operations is not None and not grant.operations:
+        raise InvalidError(
+            "a grant's operations must not be empty: withdraw the grant to allow none, or pass None to "
+            "allow those of the key's purpose"
+        )
+    for name, values in grant.claims:
+        if values is not None and not values:
+            raise InvalidError(
+                f"the values of claim {name} must not be empty: withdraw the grant to accept no caller, or "
+                "pass None to accept every value"
+            )
+    if not set(grant.operations or ()) <= set(OPERATIONS.values()):
         raise InvalidError("an operation is one of decrypt, sign, derive, wrap, sign-digest")
     return grant
 

@@ -136,13 +136,17 @@ async fn give(cx: &Context, args: &Give) -> Result<Outcome, Failure> {
     let operator = cx.up_to_date().await?;
     let mut new = NewMandate::new(args.prefix.clone(), holder(&operator, args).await?, args.quota);
     let cluster = operator.cluster();
-    let committees = args.committee.iter().map(|list| nodes(cluster.roster(), list));
-    new.committees = committees.collect::<Result<_, _>>()?;
+    if !args.committee.is_empty() {
+        let committees = args.committee.iter().map(|list| nodes(cluster.roster(), list));
+        new.committees = committees.collect::<Result<_, _>>()?;
+    }
     let threshold = args.threshold.or(cx.home()?.config().threshold);
     new.threshold = threshold.map_or(Threshold::AsOtherKeys, Threshold::Exactly);
     new.tolerance =
         tolerance(args.allow_absent, args.danger_concentrated, args.acknowledge_fragile);
-    new.suites.clone_from(&args.suite);
+    if !args.suite.is_empty() {
+        new.suites.clone_from(&args.suite);
+    }
     new.grant_within.clone_from(&args.grant_within);
     new.until = args.days.map(|days| now().plus(u64::from(days) * Millis::DAY));
     new.quick_deletion = args.quick_deletion;

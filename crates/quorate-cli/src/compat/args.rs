@@ -348,10 +348,10 @@ arguments! {
         name: String, order: Option<PathBuf>, recipient_key: PathBuf, out: PathBuf,
     }
     KeyCreate = own::KeyCreate {
-        name: String, purpose: Purpose, suite: Option<Suite>, threshold: Option<u16>,
-        committee: Vec<u16>, allow_absent: u16, client: Vec<String>, grant_days: Option<u64>,
-        version: u32, danger_concentrated: bool, acknowledge_fragile: bool, exportable: bool,
-        quick_deletion: bool, yes: bool, order: OrderOut,
+        name: String, purpose: Option<Purpose>, suite: Option<Suite>, threshold: Option<u16>,
+        committee: Vec<u16>, allow_absent: u16, client: Vec<String>, no_client: bool,
+        grant_days: Option<u64>, version: u32, danger_concentrated: bool, acknowledge_fragile: bool,
+        exportable: bool, quick_deletion: bool, yes: bool, order: OrderOut,
     }
     KeyDelete = own::KeyDelete {
         name: String, days: u32, after: Option<u32>, yes: bool, order: OrderOut,

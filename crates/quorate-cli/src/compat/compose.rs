@@ -1,14 +1,13 @@
 //! The released functions that build orders.
 
 use crate::{
-    commands::key::create::new_key,
+    commands::key::create::{KeyCreate, NO_CLIENTS, new_key},
     compat::{args, convert},
     failure::Failure,
-    ordering::compose::named_or_all,
 };
 use quorate_client::{
     Heads,
-    admin::{AdminError, internal},
+    admin::{AdminError, Clients, internal},
 };
 use quorate_crypto::PublicKey;
 use quorate_types::{
@@ -73,7 +72,11 @@ pub fn create_key(
     let threshold = args.threshold.or(default_threshold);
     let threshold = threshold.ok_or(AdminError::NoThreshold(roster.nodes.len()))?;
     let committee = committee(roster, &args.committee, threshold)?;
-    let key = new_key(&convert(args), default_threshold)?;
+    let own: KeyCreate = convert(args);
+    let key = new_key(&own, own.kind()?, default_threshold)?;
+    if !own.states_clients() {
+        return Err(Failure::usage(NO_CLIENTS));
+    }
     let grants = grants(known, &args.client, end_of_grants(args.grant_days, now))?;
     Ok(key.action(committee, first_number, grants)?)
 }
@@ -84,7 +87,7 @@ pub fn end_of_grants(days: Option<u64>, now: Millis) -> Millis {
     internal::end_of_grants(days, now)
 }
 
-/// Builds grants for the named clients, or for all known clients if none is named.
+/// Builds grants for the named clients.
 ///
 /// # Errors
 /// Fails for a client that is not known.
@@ -94,5 +97,5 @@ pub fn grants(
     expires_at: Millis,
 ) -> Result<Vec<Grant>, Failure> {
     let known: Vec<_> = known.iter().map(|client| (client.name.clone(), client.key)).collect();
-    Ok(internal::grants(&known, &named_or_all(wanted), expires_at)?)
+    Ok(internal::grants(&known, &Clients::Named(wanted.to_vec()), expires_at)?)
 }

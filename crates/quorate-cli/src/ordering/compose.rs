@@ -1,7 +1,7 @@
 //! The parts of orders that several commands build from their options, without any I/O.
 
 use crate::error::Failure;
-use quorate_client::admin::{Clients, Tolerance, internal};
+use quorate_client::admin::{Tolerance, internal};
 use quorate_types::{Action, Cluster, Format, Hash, Millis, Order, order::check_rules};
 use rand::Rng;
 use std::time::Duration;
@@ -12,10 +12,6 @@ pub(crate) fn tolerance(allow_absent: u16, concentrated: bool, fragile: bool) ->
     tolerance.danger_concentrated = concentrated;
     tolerance.acknowledge_fragile = fragile;
     tolerance
-}
-
-pub(crate) fn named_or_all(names: &[String]) -> Clients {
-    if names.is_empty() { Clients::All } else { Clients::Named(names.to_vec()) }
 }
 
 /// Builds an order for this cluster, and checks its rules before anybody signs it.

@@ -1,12 +1,7 @@
 //! Parses a command line, resolves node names to indices, and finds options without effect.
 
-use super::{
-    cli::{self, Cli},
-    elsewhere, examples, familiar, help, ineffective,
-    overwrites::Files,
-};
+use super::{cli::Cli, elsewhere, examples, familiar, help, ineffective, overwrites::Files};
 use crate::{
-    commands::key::Key,
     context::{Context, author::Need},
     timing,
 };
@@ -14,7 +9,6 @@ use clap::{
     Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
     builder::{PathBufValueParser, TypedValueParser, ValueParser},
     error::ErrorKind,
-    parser::ValueSource,
 };
 use quorate_types::{Purpose, Roster, Scheme};
 use std::{
@@ -100,14 +94,7 @@ pub(super) fn parse(
         return Err(Error::raw(ErrorKind::ArgumentConflict, refused.join("\n") + "\n"));
     }
     let ineffective = ineffective::global_options(&matches);
-    let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
-    if stated_purpose(&matches) == Some(Purpose::Decrypt) {
-        match &mut cli.command {
-            cli::Command::Key(Key::Create(args)) => args.key.suite.ask_to_decrypt(),
-            cli::Command::Key(Key::Import(args)) => args.create.suite.ask_to_decrypt(),
-            _ => {}
-        }
-    }
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     Ok(CommandLine { cli, ineffective, files: Files::new(&matches), need: Need::new(&matches) })
 }
 
@@ -118,19 +105,9 @@ fn suite_conflict(matches: &ArgMatches) -> Option<String> {
     }
     // The first `?` leaves if the command has no such option, the second if it is unset.
     let scheme: &Scheme = matches.try_get_one("suite").ok()??;
-    // The default purpose contradicts no suite.
-    let purpose = stated_purpose(matches)?;
+    let purpose: Purpose = *matches.try_get_one("purpose").ok()??;
     let fits = scheme.suite().allows(purpose) || (scheme.is_rsa() && purpose == Purpose::Decrypt);
     (!fits).then(|| format!("--suite {scheme} cannot be used with --purpose {purpose}"))
-}
-
-/// Returns `--purpose`, if the user has typed it.
-fn stated_purpose(matches: &ArgMatches) -> Option<Purpose> {
-    if let Some((_, inner)) = matches.subcommand() {
-        return stated_purpose(inner);
-    }
-    let purpose: &Purpose = matches.try_get_one("purpose").ok()??;
-    (matches.value_source("purpose") == Some(ValueSource::CommandLine)).then_some(*purpose)
 }
 
 fn with_parser(command: Command, node: &ValueParser) -> Command {

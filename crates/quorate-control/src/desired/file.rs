@@ -2,8 +2,8 @@
 
 use super::{Mistake, Source, Word};
 use quorate_types::KeyName;
-use serde::Deserialize;
-use std::{collections::BTreeMap, path::Path};
+use serde::{Deserialize, Deserializer, de::Error as _};
+use std::{collections::BTreeMap, ops::Deref, path::Path};
 use toml::Spanned;
 
 /// The JSON Schema of the file, for editors.
@@ -50,8 +50,9 @@ pub struct File {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Defaults {
+    pub(super) purpose: Option<Word>,
     pub(super) threshold: Option<u16>,
-    pub(super) nodes: Option<Vec<Word>>,
+    pub(super) nodes: Option<List>,
     pub(super) allow_absent: Option<u16>,
     pub(super) danger_concentrated: bool,
     pub(super) acknowledge_fragile: bool,
@@ -90,7 +91,7 @@ pub(super) struct Key {
     pub(super) suite: Option<Word>,
     pub(super) hybrid: Option<bool>,
     pub(super) threshold: Option<u16>,
-    pub(super) nodes: Option<Vec<Word>>,
+    pub(super) nodes: Option<List>,
     pub(super) allow_absent: Option<u16>,
     pub(super) exportable: Option<bool>,
     pub(super) quick_deletion: Option<bool>,
@@ -110,7 +111,7 @@ pub(super) struct Key {
 pub(super) struct Grant {
     pub(super) client: Option<Word>,
     pub(super) group: Option<Word>,
-    pub(super) operations: Option<Vec<Word>>,
+    pub(super) operations: Option<List>,
     pub(super) until: Option<Word>,
     pub(super) context: Vec<Word>,
     pub(super) claims: BTreeMap<Word, toml::Value>,
@@ -133,9 +134,9 @@ pub(super) struct Mandate {
     pub(super) client: Option<Word>,
     pub(super) group: Option<Word>,
     pub(super) quota: Option<u32>,
-    pub(super) suites: Option<Vec<Word>>,
+    pub(super) suites: Option<List>,
     pub(super) threshold: Option<u16>,
-    pub(super) committees: Vec<Vec<Word>>,
+    pub(super) committees: Option<List<List>>,
     pub(super) allow_absent: Option<u16>,
     pub(super) grant_within: Option<Word>,
     pub(super) until: Option<Word>,
@@ -155,6 +156,31 @@ pub(super) struct Backup {
     pub(super) danger_concentrated: bool,
     pub(super) acknowledge_fragile: bool,
     pub(super) custodians: BTreeMap<Word, Word>,
+}
+
+/// A setting that chooses among nodes, suites or operations, and whose omission stands for all of
+/// them. It is never empty: whoever removes the last entry does not mean all.
+#[derive(Debug)]
+pub(super) struct List<T = Word>(Vec<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for List<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let entries = Vec::deserialize(deserializer)?;
+        if entries.is_empty() {
+            return Err(D::Error::custom(
+                "this list must not be empty: name at least one entry, or omit the setting for all",
+            ));
+        }
+        Ok(Self(entries))
+    }
+}
+
+impl<T> Deref for List<T> {
+    type Target = [T];
+
+    fn deref(&self) -> &[T] {
+        &self.0
+    }
 }
 
 impl File {

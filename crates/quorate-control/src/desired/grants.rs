@@ -51,7 +51,7 @@ impl Resolver<'_> {
         let (source, stated) = (self.source, placed.get_ref());
         let to = self.grantee(stated.client.as_ref(), stated.group.as_ref())?;
         let mut grant = KeyGrant::new(to.ok_or_else(|| source.mistake(placed.span(), WHOM))?);
-        for word in stated.operations.iter().flatten() {
+        for word in stated.operations.as_deref().unwrap_or_default() {
             let allowed = Operation::ALL.iter().filter(|operation| purpose.allows(**operation));
             grant.operations.push(source.choose(
                 word,
@@ -83,11 +83,13 @@ impl Resolver<'_> {
     fn claim(&self, name: &Word, stated: &Value) -> Result<RequiredClaim, Mistake> {
         let mistake = |text| self.source.mistake(name.span(), text);
         let values: Option<Vec<&str>> = match stated {
-            Value::String(word) if word == ANY_VALUE => Some(Vec::new()),
-            Value::Array(values) if values.is_empty() && self.desired.is_authoritative => {
+            Value::String(word) if word == ANY_VALUE => {
+                return self.source.value(name, RequiredClaim::any);
+            }
+            Value::Array(values) if values.is_empty() => {
                 return Err(mistake(
-                    "an empty list would accept every value: remove the grant to accept none, or \
-                     write \"any\" in place of the list",
+                    "this list must not be empty: remove the grant to accept no caller, or write \
+                     \"any\" in place of the list to accept every value",
                 ));
             }
             Value::Array(values) => values.iter().map(Value::as_str).collect(),

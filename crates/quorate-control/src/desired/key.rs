@@ -27,8 +27,28 @@ struct Entry<'a> {
 impl Resolver<'_> {
     pub(super) fn add_key(&mut self, word: &Word, stated: &file::Key) -> Result<(), Mistake> {
         let name = self.source.value(word, |name| KeyName::new(name))?;
-        let (entry, known) = (self.entry(word, &name, stated)?, self.snapshot.key(&name));
         self.place(Subject::Key(name.clone()), word);
+        let existing = self.snapshot.key(&name).filter(|key| key.exists());
+        if existing.is_some_and(|key| key.is_mandated) {
+            let text = format!("an application has made {name}, so the file leaves it alone");
+            return Err(self.source.mistake(word.span(), text));
+        }
+        if self.snapshot.is_deleted(&name) {
+            self.desired.remarks.push(Remark::Deleted(name));
+            return Ok(());
+        }
+        if existing.is_none() && self.snapshot.lost.contains(&name) {
+            self.desired.remarks.push(Remark::Lost(name));
+            return Ok(());
+        }
+        if existing.is_none()
+            && let Some(owner) = self.owner_of_alias(&name)
+        {
+            let text = format!("{name} is an alias of key {owner}: write [keys.\"{owner}\"]");
+            return Err(self.source.mistake(word.span(), text));
+        }
+        let terms = existing.map(|key| &key.newest().terms);
+        let entry = self.entry(word, &name, stated, terms)?;
         let seconds = |word: Option<&Word>| word.map_or(Ok(0), |word| self.seconds(word));
         let approvals = stated.approvals.iter().map(|rule| self.approval(&name, rule.get_ref()));
         let mut key = Key {
@@ -41,26 +61,9 @@ impl Resolver<'_> {
         let wait = u64::from(seconds(stated.cooling_off.as_ref())?) * 1000;
         let short = stated.quick_rollback.as_ref().map(|word| self.short_wait(word, wait));
         let short = short.transpose()?.unwrap_or(0);
-        key.creation = match known.filter(|key| key.exists()) {
-            Some(key) if key.is_mandated => {
-                let text = format!("an application has made {name}, so the file leaves it alone");
-                return Err(self.source.mistake(word.span(), text));
-            }
-            _ if self.snapshot.is_deleted(&name) => {
-                self.desired.remarks.push(Remark::Deleted(name));
-                return Ok(());
-            }
-            Some(key) => self.compare_terms(&entry, &key.newest().terms).map(|()| None)?,
-            None if self.snapshot.lost.contains(&name) => {
-                self.desired.remarks.push(Remark::Lost(name));
-                return Ok(());
-            }
-            None => Some(self.creation(&entry)?),
-        };
-        let defaults = &self.source.content.defaults;
-        self.check_list(word, "nodes", stated.nodes.as_ref().or(defaults.nodes.as_ref()))?;
-        for grant in &stated.grants {
-            self.check_list(word, "operations", grant.get_ref().operations.as_ref())?;
+        match terms {
+            Some(terms) => self.compare_terms(&entry, terms)?,
+            None => key.creation = Some(self.creation(&entry)?),
         }
         self.compare_defaults(&entry);
         self.compare_demands(&entry);
@@ -82,17 +85,44 @@ impl Resolver<'_> {
         word: &'e Word,
         name: &'e KeyName,
         stated: &'e file::Key,
+        existing: Option<&CreateKey>,
     ) -> Result<Entry<'e>, Mistake> {
         let scheme = stated.suite.as_ref().map(|suite| self.source.value(suite, str::parse));
         let scheme: Option<Scheme> = scheme.transpose()?;
-        let purposes = Purpose::ALL.iter().map(|purpose| (purpose.as_str(), *purpose));
-        let purpose = match &stated.purpose {
-            Some(word) => self.source.choose(word, "purpose", purposes)?,
-            None => scheme.map_or(Purpose::Decrypt, Scheme::purpose),
+        let purpose = match (&stated.purpose, existing) {
+            (Some(word), _) => self.purpose(word)?,
+            // `[defaults]` is about new keys, so a change there contradicts no existing key.
+            (None, Some(terms)) => terms.purpose,
+            (None, None) => self.purpose_of_new_key(word, scheme)?,
         };
         let scheme = scheme.map(|scheme| scheme.for_purpose(purpose));
         let is_hybrid = stated.hybrid.or(scheme.is_some_and(Scheme::is_hybrid).then_some(true));
         Ok(Entry { word, name, stated, purpose, scheme, is_hybrid })
+    }
+
+    pub(super) fn purpose(&self, word: &Word) -> Result<Purpose, Mistake> {
+        let purposes = Purpose::ALL.iter().map(|purpose| (purpose.as_str(), *purpose));
+        self.source.choose(word, "purpose", purposes)
+    }
+
+    /// Returns the purpose of a new key whose entry states none: that of `[defaults]`, unless the
+    /// entry's suite is for another.
+    fn purpose_of_new_key(&self, entry: &Word, scheme: Option<Scheme>) -> Result<Purpose, Mistake> {
+        let usual = self.source.content.defaults.purpose.as_ref();
+        match (usual.map(|word| self.purpose(word)).transpose()?, scheme) {
+            (Some(usual), None) => Ok(usual),
+            (Some(usual), Some(Scheme::Suite(suite))) if suite.allows(usual) => Ok(usual),
+            (_, Some(scheme)) => Ok(scheme.purpose()),
+            (None, None) => {
+                let text = format!(
+                    "{} is a new key, so it needs a `purpose`, here or under [defaults], or a \
+                     `suite`. It keeps that choice permanently. {}",
+                    entry.get_ref(),
+                    Purpose::ADVICE
+                );
+                Err(self.source.mistake(entry.span(), text))
+            }
+        }
     }
 
     /// Reports the settings of an existing key that differ, and that no plan changes.
@@ -115,7 +145,8 @@ impl Resolver<'_> {
         if let Some(committee) = committees(self.snapshot, name).into_iter().find(differs) {
             let threshold = committee.threshold().get();
             let nodes = committee.indices().map(|index| self.snapshot.node_name(index)).collect();
-            let names = stated.nodes.iter().flatten().map(|word| word.get_ref().clone());
+            let names = stated.nodes.as_deref().unwrap_or_default();
+            let names = names.iter().map(|word| word.get_ref().clone());
             let (actual, stated) = ((threshold, nodes), (stated.threshold, names.collect()));
             remarks.push(Remark::Committee { key: name.clone(), actual, stated });
         }
@@ -155,7 +186,7 @@ impl Resolver<'_> {
             let (key, is_drift) = (key.clone(), actual < usual && thresholds.len() == 1);
             self.desired.remarks.push(Remark::UnlistedThreshold { key, actual, is_drift });
         }
-        if let (None, Some(usual @ [_, ..])) = (&entry.stated.nodes, defaults.nodes.as_deref()) {
+        if let (None, Some(usual)) = (&entry.stated.nodes, defaults.nodes.as_deref()) {
             let nodes = all.iter().copied().flat_map(Committee::indices);
             let mut names = nodes.map(|index| self.snapshot.node_name(index));
             let other = names.find(|name| usual.iter().all(|word| word.get_ref() != name));
@@ -175,11 +206,6 @@ impl Resolver<'_> {
         let Entry { name, stated, purpose, scheme, .. } = *entry;
         let defaults = &self.source.content.defaults;
         let mistake = |text: String| self.source.mistake(entry.word.span(), text);
-        if let Some(owner) = self.owner_of_alias(name) {
-            return Err(mistake(format!(
-                "{name} is an alias of key {owner}: write [keys.\"{owner}\"]"
-            )));
-        }
         if scheme.is_some_and(Scheme::is_rsa) {
             return Err(mistake(format!(
                 "one machine deals an RSA key: first run quorate key create {name} --suite …"
@@ -229,12 +255,6 @@ impl Resolver<'_> {
     }
 
     fn warn_of_access(&mut self, entry: &Entry<'_>, key: &Key) {
-        let claims = entry.stated.grants.iter().flat_map(|grant| &grant.get_ref().claims);
-        for (claim, _) in claims.filter(|(_, values)| values.as_array().is_some_and(Vec::is_empty))
-        {
-            let (key, claim) = (entry.name.clone(), claim.get_ref().clone());
-            self.desired.remarks.push(Remark::EmptyClaim { key, claim });
-        }
         for grant in &key.access.grants {
             let (key, to) = (entry.name.clone(), grant.to.clone());
             if let Some(until) = grant.until.filter(|until| *until < self.snapshot.now) {

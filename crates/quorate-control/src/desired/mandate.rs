@@ -29,12 +29,9 @@ impl Resolver<'_> {
             self.desired.mandates.insert(prefix, None);
             return Ok(());
         }
-        self.check_list(word, "suites", stated.suites.as_ref())?;
-        let shortest = stated.committees.iter().min_by_key(|nodes| nodes.len());
-        self.check_list(word, "nodes", shortest.or(defaults.nodes.as_ref()))?;
         let latest = latest(self.snapshot, &prefix);
         // A file that names no nodes has not decided to undo a drain.
-        let names_nodes = !stated.committees.is_empty() || defaults.nodes.is_some();
+        let names_nodes = stated.committees.is_some() || defaults.nodes.is_some();
         let kept = latest.filter(|latest| !names_nodes && omits_nodes(self.snapshot, latest));
         self.desired.remarks.extend(kept.map(|_| Remark::UnlistedCommittees(prefix.clone())));
         let is_concentrated =
@@ -81,10 +78,10 @@ impl Resolver<'_> {
         let before = latest.map_or(&[][..], |mandate| &mandate.seats);
         let present: Vec<Vec<NodeIndex>> =
             before.iter().map(|seat| seat.committee.indices().collect()).collect();
-        let lists = match &stated.committees[..] {
-            [] if keeps_nodes => present.clone(),
-            [] => vec![self.nodes(defaults.nodes.as_deref().unwrap_or_default())?],
-            lists => lists.iter().map(|words| self.nodes(words)).collect::<Result<_, _>>()?,
+        let lists = match stated.committees.as_deref() {
+            None if keeps_nodes => present.clone(),
+            None => vec![self.nodes(defaults.nodes.as_deref().unwrap_or_default())?],
+            Some(lists) => lists.iter().map(|words| self.nodes(words)).collect::<Result<_, _>>()?,
         };
         let mut shapes: Vec<_> =
             before.iter().map(|seat| Shape::new(&seat.committee, seat.q)).collect();

@@ -1,6 +1,6 @@
 //! Resolves the words of a file: clients, groups, nodes and times.
 
-use super::{Mistake, Remark, Resolver, Word};
+use super::{Mistake, Resolver, Word};
 use crate::time;
 use quorate_types::{
     Committee, Grantee, GroupMember, GroupName, Member, Millis, NodeIndex, PartyName, mandate::Seat,
@@ -21,23 +21,6 @@ impl Shape {
 }
 
 impl Resolver<'_> {
-    /// Refuses an empty list that stands for everything, or warns of it if the file is not authoritative.
-    pub(super) fn check_list(
-        &mut self,
-        entry: &Word,
-        setting: &'static str,
-        list: Option<&Vec<Word>>,
-    ) -> Result<(), Mistake> {
-        if list.is_some_and(Vec::is_empty) {
-            let remark = Remark::EmptyList { entry: entry.get_ref().clone(), setting };
-            if self.desired.is_authoritative {
-                return Err(self.source.mistake(entry.span(), remark));
-            }
-            self.desired.remarks.push(remark);
-        }
-        Ok(())
-    }
-
     pub(super) fn grantee(
         &self,
         client: Option<&Word>,

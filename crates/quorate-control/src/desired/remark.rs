@@ -68,12 +68,10 @@ pub enum Remark {
     UnlistedThreshold { key: KeyName, actual: u16, is_drift: bool },
     UnlistedNode(KeyName, String),
 
-    EmptyClaim { key: KeyName, claim: String },
     FormerApprover { key: KeyName, approver: PartyName },
     Frozen(Target),
     ExpiredMandate(KeyName, Millis),
     DisabledVersions(KeyName),
-    EmptyList { entry: String, setting: &'static str },
     Expired { key: KeyName, to: Grantee, until: Millis },
     Unsatisfiable { key: KeyName, to: Grantee },
     Interrupted { key: KeyName, client: PartyName },
@@ -181,9 +179,6 @@ impl Remark {
                 of_key(either(is_drift, both), key).with("actual", *actual)
             }
             Self::UnlistedNode(key, node) => of_key(&codes::NODE_UNLISTED, key).with("name", node),
-            Self::EmptyClaim { key, claim } => {
-                of_key(&codes::CLAIM_LIST_EMPTY, key).with("claim", Field::detail(claim))
-            }
             Self::FormerApprover { key, approver } => {
                 of_key(&codes::STATED_APPROVER_UNKNOWN, key).with("approver", approver)
             }
@@ -200,9 +195,6 @@ impl Remark {
                 of_mandate(&codes::STATED_MANDATE_EXPIRED, prefix).with("until", *until)
             }
             Self::DisabledVersions(key) => of_key(&codes::STATED_VERSIONS_DISABLED, key),
-            Self::EmptyList { entry, setting } => {
-                new(&codes::LIST_EMPTY).with("entry", entry).with("list", *setting)
-            }
             Self::Expired { key, to, until } => {
                 with_grantee(of_key(&codes::STATED_GRANT_EXPIRED, key), to).with("until", *until)
             }

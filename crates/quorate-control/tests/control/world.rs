@@ -242,7 +242,11 @@ pub(crate) fn grant(rng: &mut Rng, to: Grantee) -> KeyGrant {
     }
     if rng.chance(25) {
         let values = Vec::from_iter(VALUES.into_iter().filter(|_| rng.chance(50)));
-        grant.claims.push(RequiredClaim::new("user", &values).unwrap());
+        let claim = match &values[..] {
+            [] => RequiredClaim::any("user"),
+            values => RequiredClaim::new("user", values),
+        };
+        grant.claims.push(claim.unwrap());
     }
     grant.operations.extend(rng.chance(10).then_some(Operation::Decrypt));
     grant.limits.per_day = rng.chance(10).then(|| *rng.pick(&[10, 100]));

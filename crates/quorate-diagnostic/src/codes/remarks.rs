@@ -112,12 +112,6 @@ codes! {
         SEEDS_END_SOONER "seeds_end_sooner" Notice Lasting
             "''lasts'' applies only to new seeds, and the custodians' present ones last until \
              {until}" => Advice::None;
-        CLAIM_LIST_EMPTY "claim_list_empty" Notice Lasting
-            "claim \"{claim}\" in a grant of {key} has an empty list, which accepts EVERY value"
-            => Manual("remove the grant, or write \"any\"");
-        LIST_EMPTY "list_empty" Notice Lasting
-            "the empty list of {list} for {entry} stands for ALL {list}"
-            => Manual("name some, or remove it");
         STATED_APPROVER_UNKNOWN "stated_approver_unknown" Notice Lasting
             "approver {approver} of {key} is neither an operator nor a client of the file"
             => Advice::None;

@@ -28,6 +28,10 @@ impl Caller {
             request;
         let name = self.managed_name(&key)?;
         // All checks come first, so that a refused field leaves no key behind.
+        if purpose.is_empty() {
+            let message = format!("a new key needs a `purpose`. {}", Purpose::ADVICE);
+            return Err(CallError::invalid(message));
+        }
         let purpose: Purpose = purpose.parse().map_err(CallError::invalid)?;
         let suite = suite(&name, purpose, &algorithm)?;
         if allow_digests && suite.curve().is_none() {

@@ -19,8 +19,9 @@ pub struct NewGrant {
     /// The end of the grant. Without one, a running grant keeps its end. An expired one gets no end,
     /// unless conditions or limits are stated: they may be meant to restrict it, so that needs an end.
     pub until: Option<Millis>,
-    /// The only operations that the grant allows.
-    pub operations: Vec<Operation>,
+    /// The only operations that the grant allows, at least one. With `None`, a new grant allows
+    /// those of the key's purpose.
+    pub operations: Option<Vec<Operation>>,
     /// The entries that a request's context must have.
     pub context: Vec<Required>,
     /// The claims that a request must state, each name once.
@@ -48,7 +49,7 @@ impl NewGrant {
     }
 
     fn states_terms(&self) -> bool {
-        !(self.operations.is_empty()
+        !(self.operations.is_none()
             && self.context.is_empty()
             && self.claims.is_empty()
             && self.added_claims.is_empty())
@@ -58,8 +59,8 @@ impl NewGrant {
     /// Returns the next grant of a client or group. Not a stable interface.
     ///
     /// # Errors
-    /// [`AdminError::Invalid`] if a claim would accept too many values, if an added claim would change
-    /// nothing, or if the grant would stay expired.
+    /// [`AdminError::Invalid`] if the list of operations is empty, if a claim would accept too many
+    /// values, if an added claim would change nothing, or if the grant would stay expired.
     #[doc(hidden)]
     pub fn next_grant(
         &self,
@@ -67,6 +68,13 @@ impl NewGrant {
         to: Grantee,
         now: Millis,
     ) -> Result<KeyGrant, AdminError> {
+        // A signed grant without operations allows all of them.
+        if self.operations.as_ref().is_some_and(Vec::is_empty) {
+            return Err(AdminError::invalid(
+                "a grant's list of operations must not be empty: withdraw the grant to allow none, \
+                 or state no list to allow those of the key's purpose",
+            ));
+        }
         let known = access.grants.iter().find(|g| g.to.matches(&to)).filter(|_| !self.afresh);
         let before = known.cloned().unwrap_or_else(|| KeyGrant::new(to.clone()));
         let mut grant = KeyGrant { to, ..self.renew(before, now) };
@@ -101,7 +109,10 @@ impl NewGrant {
         KeyGrant {
             to: before.to,
             until: self.until.or(kept_end),
-            operations: sorted_or(&self.operations, before.operations),
+            operations: sorted_or(
+                self.operations.as_deref().unwrap_or_default(),
+                before.operations,
+            ),
             required: sorted_or(&self.context, before.required),
             claims: sorted_or(&self.claims, before.claims),
             limits: Limits {
@@ -114,9 +125,10 @@ impl NewGrant {
 
 /// Accepts the values of both claims. One without values accepts any.
 fn either(a: &RequiredClaim, b: &RequiredClaim) -> Result<RequiredClaim, AdminError> {
-    let accepts_any = a.values().is_empty() || b.values().is_empty();
-    let values = a.values().iter().chain(b.values()).filter(|_| !accepts_any);
-    let values: Vec<&str> = values.map(String::as_str).collect();
+    if a.values().is_empty() || b.values().is_empty() {
+        return RequiredClaim::any(a.name()).map_err(AdminError::invalid);
+    }
+    let values: Vec<&str> = a.values().iter().chain(b.values()).map(String::as_str).collect();
     RequiredClaim::new(a.name(), &values).map_err(AdminError::invalid)
 }
 
@@ -202,14 +214,15 @@ impl Admin<'_> {
         );
         let key = key?;
         let purpose = key.public().purpose;
-        if let Some(other) = grant.operations.iter().find(|o| !purpose.allows(**o)) {
+        if let Some(other) = grant.operations.iter().flatten().find(|o| !purpose.allows(**o)) {
             let rule = format!("{name} has the purpose {purpose}, so a grant cannot allow {other}");
             return Err(AdminError::Invalid(rule));
         }
         // Such a grant would permit nothing, and clients of earlier releases could not read it.
         let signs_digests =
             key.ecdsa_public_key().is_some() || key.public().rsa_public_key().is_some();
-        if grant.operations.contains(&Operation::SignDigest) && !signs_digests {
+        if grant.operations.iter().flatten().any(|o| *o == Operation::SignDigest) && !signs_digests
+        {
             let rule = format!(
                 "{name} is no ECDSA key and no RSA key, so a grant cannot allow sign-digest"
             );
@@ -339,7 +352,8 @@ mod tests {
             adding.next_grant(&access, to.clone(), Millis(0)).ok().map(|grant| grant.claims)
         };
         assert_eq!(after(Some(users(&["ada"]))), Some(users(&["ada", "bob"])));
-        assert_eq!(after(Some(users(&[]))), Some(users(&[])));
+        let anybody = vec![RequiredClaim::any("user").unwrap()];
+        assert_eq!(after(Some(anybody.clone())), Some(anybody));
         assert_eq!(after(Some(Vec::new())), None, "the grant has no such claim");
         assert_eq!(after(None), Some(users(&["bob"])));
         let full: Vec<String> = (0..32).map(|n| n.to_string()).collect();
@@ -347,11 +361,21 @@ mod tests {
     }
 
     #[test]
+    fn empty_list_of_operations_is_refused() {
+        let access =
+            SetAccess { name: KeyName::new("k").unwrap(), revision: 1, grants: Vec::new() };
+        let grant = NewGrant { operations: Some(Vec::new()), ..NewGrant::default() };
+        let to = Grantee::Group(GroupName::new("web").unwrap());
+        let refusal = grant.next_grant(&access, to, Millis(0)).unwrap_err();
+        assert!(refusal.to_string().contains("must not be empty"), "{refusal}");
+    }
+
+    #[test]
     fn only_a_plain_grant_renews_without_end() {
         let mut before = KeyGrant::to(Grantee::Group(GroupName::new("web").unwrap()));
         before.until = Some(Millis(1000));
         let plain = NewGrant::default();
-        let narrow = NewGrant { operations: vec![Operation::Sign], ..NewGrant::default() };
+        let narrow = NewGrant { operations: Some(vec![Operation::Sign]), ..NewGrant::default() };
         assert_eq!(narrow.renew(before.clone(), Millis(2000)).until, before.until);
         assert_eq!(plain.renew(before.clone(), Millis(2000)).until, None);
         let name = KeyName::new("k").unwrap();

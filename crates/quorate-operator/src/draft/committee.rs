@@ -18,7 +18,7 @@ pub enum Nodes {
     /// All nodes of the roster.
     #[default]
     All,
-    /// The nodes with these indices; all nodes if the list is empty.
+    /// The nodes with these indices, of which there must be some.
     Indices(Vec<u16>),
     /// This many of the nodes that serve, chosen by their load and their jurisdictions.
     Placed(u16),
@@ -126,6 +126,11 @@ impl Admin<'_> {
         let roster = cluster.roster();
         let indices = match nodes {
             Nodes::All => &[][..],
+            Nodes::Indices(indices) if indices.is_empty() => {
+                let rule =
+                    "a committee's list of nodes must not be empty: use `Nodes::All` for all";
+                return Err(AdminError::invalid(rule));
+            }
             Nodes::Indices(indices) => indices,
             Nodes::Placed(size) => {
                 let least = rule.as_ref().map_or(0, |rule| rule.nodes.threshold());

@@ -37,9 +37,9 @@ pub struct NewMandate {
     pub holder: Grantee,
     /// The most keys that are not destroyed.
     pub quota: u32,
-    /// The suites of its keys; all if the list is empty.
+    /// The suites of its keys, at least one.
     pub suites: Vec<Suite>,
-    /// The nodes of each committee; one of all nodes if the list is empty.
+    /// The nodes of each committee, at least one.
     pub committees: Vec<Nodes>,
     /// The threshold of every committee.
     pub threshold: Threshold,
@@ -65,8 +65,8 @@ impl NewMandate {
             prefix,
             holder,
             quota,
-            suites: Vec::new(),
-            committees: Vec::new(),
+            suites: Suite::ALL.to_vec(),
+            committees: vec![Nodes::All],
             threshold: Threshold::default(),
             tolerance: Tolerance::default(),
             grant_within: None,
@@ -164,6 +164,12 @@ impl Admin<'_> {
     /// As there.
     #[doc(hidden)]
     pub async fn mandate_notice(&self, new: &NewMandate) -> Result<Notice, AdminError> {
+        if new.suites.is_empty() || new.committees.is_empty() {
+            return Err(AdminError::invalid(
+                "a mandate's lists of suites and of committees must not be empty: keep those of \
+                 `NewMandate::new` for all suites and all nodes",
+            ));
+        }
         let reading = self.operator.client().read_mandates().await?;
         if let Some(rival) = Mandates::new(&reading.sheet()).rival(&new.prefix) {
             let text = format!("{} shares names with the mandate for {rival}", new.prefix);
@@ -172,8 +178,8 @@ impl Admin<'_> {
         if new.until.is_some_and(|until| until <= now()) {
             return Err(AdminError::invalid("the mandate would have expired already"));
         }
-        let (threshold, all) = (self.threshold(new.threshold).await?, [Nodes::All]);
-        let is_wanted = |suite: &Suite| new.suites.is_empty() || new.suites.contains(suite);
+        let threshold = self.threshold(new.threshold).await?;
+        let is_wanted = |suite: &Suite| new.suites.contains(suite);
         let sheet = reading.sheet();
         let before = Mandates::new(&sheet);
         let before = before.of_prefix(&new.prefix).last().and_then(mandate::given);
@@ -184,7 +190,7 @@ impl Admin<'_> {
                 self.settle_hybrid(&new.prefix, Purpose::Wrap, new.hybrid, was_hybrid).await?;
         }
         let mut seats = Vec::new();
-        for nodes in if new.committees.is_empty() { &all[..] } else { &new.committees[..] } {
+        for nodes in &new.committees {
             let committee = self.choose_committee(nodes, threshold, new.tolerance).await?;
             let committee = if is_hybrid { hybrid_committee(committee)? } else { committee };
             seats.push(Seat { q: receipts(&committee, new.tolerance.allow_absent)?, committee });

@@ -172,7 +172,7 @@ fn callers(name: &str, grants: [&Vec<RequiredClaim>; 3]) -> Option<RequiredClaim
     let (before, after, mut values) = (before?, after?, today?);
     entries([&before, &after], &mut values, PartialEq::eq);
     let values: Vec<&str> = values.iter().map(String::as_str).collect();
-    RequiredClaim::new(name, &values).ok().filter(|_| !values.is_empty())
+    RequiredClaim::new(name, &values).ok()
 }
 
 /// Returns whether a roster has all that distinguishes the second of two others from the first.

@@ -71,7 +71,7 @@ pub(super) fn refuse_rsa(public: &EpochPublic) -> Result<(), Error> {
     }
     Err(Error::Invalid(format!(
         "{} is an {} key, which takes only short messages with OAEP; files, data keys and other \
-         data need a key from `quorate key create NAME`",
+         data need a key from `quorate key create NAME --purpose wrap`",
         public.key,
         public.scheme()
     )))

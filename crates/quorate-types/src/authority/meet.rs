@@ -121,9 +121,7 @@ fn claims(a: &[RequiredClaim], b: &[RequiredClaim]) -> Option<Vec<RequiredClaim>
             Some(own) => {
                 let shared = other.values().iter().filter(|value| own.values().contains(value));
                 let shared: Vec<&str> = shared.map(String::as_str).collect();
-                *own = RequiredClaim::new(other.name(), &shared)
-                    .ok()
-                    .filter(|_| !shared.is_empty())?;
+                *own = RequiredClaim::new(other.name(), &shared).ok()?;
             }
         }
     }

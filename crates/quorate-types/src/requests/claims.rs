@@ -134,12 +134,30 @@ pub struct RequiredClaim {
 }
 
 impl RequiredClaim {
-    /// Requires the claim to have one of these values. An empty list accepts any value.
+    /// Requires the claim to have one of these values.
     ///
     /// # Errors
-    /// [`CodecError`] for a name or value that no claim can have, and for more than
-    /// [`MAX_ACCEPTED_VALUES`] values.
+    /// [`CodecError`] for a name or value that no claim can have, for more than
+    /// [`MAX_ACCEPTED_VALUES`] values, and for none.
     pub fn new(name: &str, values: &[&str]) -> Result<Self, CodecError> {
+        // An empty list encodes "any value", which a caller whose list has run empty does not mean.
+        if values.is_empty() {
+            let rule = "must not be empty: withdraw the grant to accept no caller, or use \
+                        `RequiredClaim::any` to accept every value";
+            return Err(CodecError::invalid(VALUES, rule));
+        }
+        Self::checked(name, values)
+    }
+
+    /// Requires the claim, with any value.
+    ///
+    /// # Errors
+    /// [`CodecError`] for a name that no claim can have.
+    pub fn any(name: &str) -> Result<Self, CodecError> {
+        Self::checked(name, &[])
+    }
+
+    fn checked(name: &str, values: &[&str]) -> Result<Self, CodecError> {
         check_name(name)?;
         let mut values: Vec<String> = values.iter().map(ToString::to_string).collect();
         // The decoder accepts only strictly ascending values.
@@ -193,9 +211,9 @@ impl Part for RequiredClaim {
         check_limit(VALUES, count, MAX_ACCEPTED_VALUES)?;
         let values = (0..count).map(|_| r.text(MAX_CLAIM_VALUE, VALUE));
         let values = values.collect::<Result<Vec<_>, _>>()?;
-        // `new` would sort the values, and so hide a second encoding.
+        // `checked` would sort the values, and so hide a second encoding.
         ascending(&values, VALUES, |value| *value)?;
-        Self::new(name, &values)
+        Self::checked(name, &values)
     }
 }
 

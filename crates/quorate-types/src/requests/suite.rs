@@ -164,6 +164,12 @@ impl Suite {
 }
 
 impl Purpose {
+    /// The advice for a new key without a purpose. There is no default, since the choice is
+    /// permanent, and decides who can write values that the key's clients accept.
+    pub const ADVICE: &'static str = "To encrypt data, choose `wrap`: only granted clients can \
+        then write ciphertexts. Choose `decrypt` only if senders must encrypt offline or without a \
+        grant: anybody can then write ciphertexts. The other purposes are `sign` and `derive`";
+
     /// Returns whether a key of this purpose permits this operation.
     #[must_use]
     pub const fn allows(self, operation: Operation) -> bool {

@@ -110,7 +110,7 @@ fn any_grant() -> impl Strategy<Value = KeyGrant> {
                 operations,
                 required,
                 limits: Limits { per_minute: None, per_day },
-                claims: users.iter().map(|u| RequiredClaim::new("user", u).unwrap()).collect(),
+                claims: users.iter().map(|users| user_claim(users)).collect(),
                 ..KeyGrant::new(Grantee::Group(group().name))
             }
         },
@@ -324,10 +324,19 @@ fn an_order_that_names_both_ends_a_fork() {
     assert_eq!(node.allowed(), joint.order.action);
 }
 
+/// Requires one of these users, or any if there are none.
+fn user_claim(users: &[&str]) -> RequiredClaim {
+    let claim = match users {
+        [] => RequiredClaim::any("user"),
+        users => RequiredClaim::new("user", users),
+    };
+    claim.unwrap()
+}
+
 #[test]
 fn a_further_caller_withdraws_nothing() {
     let accepting = |users: &[&str]| {
-        let claims = vec![RequiredClaim::new("user", users).unwrap()];
+        let claims = vec![user_claim(users)];
         let grants = vec![KeyGrant { claims, ..KeyGrant::new(Grantee::Group(group().name)) }];
         Action::SetAccess(SetAccess { name: create_key().name, revision: 1, grants })
     };

@@ -43,7 +43,7 @@ fn claims_past_a_limit_are_refused() {
     assert!(Claims::from_pairs([("user", "ada"), ("user", "bob")]).is_err());
     for name in ["", "a=b", "a b", "é", &"n".repeat(MAX_CLAIM_NAME + 1)] {
         assert!(Claims::new().with(name, "v").is_err(), "{name}");
-        assert!(RequiredClaim::new(name, &[]).is_err(), "{name}");
+        assert!(RequiredClaim::any(name).is_err(), "{name}");
     }
 }
 
@@ -54,8 +54,14 @@ fn a_required_claim_accepts_each_listed_value() {
     let accepted = ["ada", "bob", "Ada", "ad", ""].map(|name| listed.is_in(&user(name)));
     assert_eq!(accepted, [true, true, false, false, false]);
     assert_eq!(listed.to_string(), "user=ada or user=bob");
-    let any = RequiredClaim::new("user", &[]).unwrap();
+    let any = RequiredClaim::any("user").unwrap();
     assert!(any.is_in(&user("")) && !any.is_in(&Claims::new()));
+}
+
+#[test]
+fn empty_list_of_values_is_refused() {
+    let refusal = RequiredClaim::new("user", &[]).unwrap_err().to_string();
+    assert!(refusal.contains("must not be empty"), "{refusal}");
 }
 
 #[test]

@@ -145,7 +145,7 @@ pub(super) fn terms(args: &GrantArgs) -> Result<NewGrant, Failure> {
     grant.clients.clone_from(&args.client);
     grant.groups.clone_from(&args.group);
     grant.until = end(args)?;
-    grant.operations.clone_from(&args.operations);
+    grant.operations = Some(args.operations.clone()).filter(|stated| !stated.is_empty());
     grant.context = args.context.iter().map(|text| entry(text)).collect::<Result<_, _>>()?;
     grant.claims = super::claims::required_claims(&args.claim)?;
     // A forgotten value would accept every caller.

@@ -17,14 +17,17 @@ pub(super) fn required_claims(options: &[String]) -> Result<Vec<RequiredClaim>, 
             let text = format!("--claim {name} accepts any value: omit it or --claim {option}");
             return Err(Failure::usage(text));
         }
-        // A name without a value leaves its list empty, which accepts any value.
         accepted.entry(name).or_default().extend(value);
     }
     if accepted.len() > MAX_CLAIMS {
         let text = format!("a grant requires at most {MAX_CLAIMS} claims, got {}", accepted.len());
         return Err(Failure::usage(text));
     }
-    let claims = accepted.iter().map(|(name, values)| RequiredClaim::new(name, values));
+    let claims = accepted.iter().map(|(name, values)| match values[..] {
+        // Only `--claim NAME` leaves a list empty.
+        [] => RequiredClaim::any(name),
+        _ => RequiredClaim::new(name, values),
+    });
     claims.collect::<Result<_, _>>().map_err(|error| Failure::usage(format!("--claim: {error}")))
 }
 

@@ -8,7 +8,7 @@ use crate::{
     ordering::{
         self, Fate, OrderOut,
         checks::{warn_of_few_liars, warn_of_rotation},
-        compose::{named_or_all, tolerance},
+        compose::tolerance,
         drafter,
         inbox::{add_clients, give_between},
         life,
@@ -24,7 +24,7 @@ use quorate_types::{
     Action, Grant, KeyName, KeyVersion, Order, Purpose, Revised, Rights, Scheme, Suite, VerifiedKey,
 };
 use serde_json::Value;
-use std::{fmt, io::IsTerminal};
+use std::io::IsTerminal;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Create {
@@ -37,23 +37,21 @@ pub(crate) struct Create {
     #[arg(value_parser = clap::value_parser!(u16).range(2..=64))]
     pub(crate) place: Option<u16>,
     /// Add this client and grant it the key, in one approval (repeat)
-    #[arg(long, value_name = "NAME=KEY", conflicts_with = "order_out")]
+    #[arg(long, value_name = "NAME=KEY", conflicts_with_all = ["order_out", "no_client"])]
     pub(crate) new_client: Vec<String>,
     /// For a certificate authority: an ecdsa-p256 key that refuses presignatures, in one approval
     #[arg(long, conflicts_with_all = ["purpose", "suite", "hybrid", "order_out"])]
     pub(crate) authority: bool,
-    /// Whether `demo` or `dev` creates the key, whose users have no `--client` to give.
-    #[arg(skip)]
-    pub(crate) is_example: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct KeyCreate {
     /// The key's name
     pub(crate) name: String,
-    /// The key's permanent purpose: decrypt, sign, derive or wrap
-    #[arg(long, default_value_t = Purpose::Decrypt)]
-    pub(crate) purpose: Purpose,
+    /// The key's permanent purpose, required unless --suite implies it: wrap (granted clients
+    /// encrypt and decrypt), decrypt (anybody can encrypt), sign or derive
+    #[arg(long)]
+    pub(crate) purpose: Option<Purpose>,
     #[command(flatten)]
     pub(crate) suite: SuiteOption,
     /// Give the key's data post-quantum protection: for decrypt and wrap, on at most 7 nodes
@@ -72,9 +70,12 @@ pub(crate) struct KeyCreate {
     /// Number of nodes that may be offline during this creation only; not for hybrid keys
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) allow_absent_once: Option<u16>,
-    /// Grant the key to this client (repeat; default: ask on a terminal, else all known clients)
+    /// Grant the key to this client (repeat)
     #[arg(long, value_name = "NAME")]
     pub(crate) client: Vec<String>,
+    /// Grant the key to nobody for now; `key grant` grants it later
+    #[arg(long, conflicts_with_all = ["client", "grant_days"])]
+    pub(crate) no_client: bool,
     /// Days until the grants expire (default: no expiry; `key grant` renews them)
     #[arg(long, value_name = "N")]
     pub(crate) grant_days: Option<u64>,
@@ -104,7 +105,7 @@ pub(crate) struct KeyCreate {
 }
 
 /// `--suite`. The released arguments mirror it as an optional [`Suite`].
-#[derive(Clone, Copy, Default, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 #[group(skip)]
 pub(crate) struct SuiteOption {
     /// The scheme, which implies a purpose: frost-ed25519, ecdsa-p256, ecdsa-secp256k1, rsa-2048,
@@ -113,28 +114,11 @@ pub(crate) struct SuiteOption {
     /// hybrid-tdh2-ristretto255 (decrypt), hybrid-voprf-ristretto255 (wrap)
     #[arg(long = "suite", id = "suite", value_name = "SUITE")]
     pub(crate) scheme: Option<Scheme>,
-    /// Whether the user has typed `--purpose decrypt`. No RSA key gets that purpose by default.
-    #[arg(skip)]
-    pub(super) asks_to_decrypt: bool,
-}
-
-impl SuiteOption {
-    pub(crate) fn ask_to_decrypt(&mut self) {
-        self.asks_to_decrypt = true;
-        self.scheme = self.scheme.map(|scheme| scheme.for_purpose(Purpose::Decrypt));
-    }
-}
-
-// The released types find the options that they drop by comparing these texts.
-impl fmt::Debug for SuiteOption {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SuiteOption").field("scheme", &self.scheme).finish_non_exhaustive()
-    }
 }
 
 impl From<Option<Suite>> for SuiteOption {
     fn from(suite: Option<Suite>) -> Self {
-        Self { scheme: suite.map(Scheme::Suite), asks_to_decrypt: false }
+        Self { scheme: suite.map(Scheme::Suite) }
     }
 }
 
@@ -148,7 +132,7 @@ impl Default for KeyCreate {
     fn default() -> Self {
         Self {
             name: String::new(),
-            purpose: Purpose::Decrypt,
+            purpose: None,
             suite: SuiteOption::default(),
             hybrid: false,
             threshold: None,
@@ -156,6 +140,7 @@ impl Default for KeyCreate {
             allow_absent: 0,
             allow_absent_once: None,
             client: Vec::new(),
+            no_client: false,
             grant_days: None,
             version: 1,
             danger_concentrated: false,
@@ -169,13 +154,58 @@ impl Default for KeyCreate {
     }
 }
 
+/// What a new key does, and with which mathematics.
+#[derive(Clone, Copy)]
+pub(crate) struct Kind {
+    purpose: Purpose,
+    suite: Suite,
+    is_hybrid: bool,
+}
+
+impl KeyCreate {
+    /// Returns the kind of key that `--purpose`, `--suite` and `--hybrid` state.
+    ///
+    /// # Errors
+    /// Fails if they state neither a purpose nor a suite.
+    pub(crate) fn kind(&self) -> Result<Kind, Failure> {
+        let scheme = self.scheme();
+        let Some(suite) = scheme.map(Scheme::suite).or(self.purpose.map(Purpose::suite)) else {
+            return Err(Failure::usage(format!(
+                "a new key needs --purpose or --suite, and keeps that choice permanently. {}",
+                Purpose::ADVICE
+            )));
+        };
+        let is_hybrid = self.hybrid || scheme.is_some_and(Scheme::is_hybrid);
+        let implied = if is_hybrid { Scheme::Hybrid(suite).purpose() } else { suite.purpose() };
+        // `--suite` alone states the purpose too. The parser has refused a contradiction.
+        let purpose = self.purpose.filter(|purpose| suite.allows(*purpose)).unwrap_or(implied);
+        Ok(Kind { purpose, suite, is_hybrid })
+    }
+
+    /// Returns the scheme of `--suite`. With `--purpose decrypt`, an RSA suite means RSA-OAEP.
+    pub(super) fn scheme(&self) -> Option<Scheme> {
+        let scheme = self.suite.scheme?;
+        Some(self.purpose.map_or(scheme, |purpose| scheme.for_purpose(purpose)))
+    }
+
+    /// Returns whether the options say who gets the key.
+    pub(crate) fn states_clients(&self) -> bool {
+        self.no_client || !self.client.is_empty()
+    }
+}
+
 /// Runs `quorate key create`.
 ///
 /// # Errors
 /// Fails if the parameters are invalid or the ceremony fails.
 pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Created>, Failure> {
-    let Create { key: args, place, new_client, authority, is_example } = args;
-    let generated = match args.suite.scheme {
+    let Create { key: args, place, new_client, authority } = args;
+    let kind = if *authority { AUTHORITY } else { args.kind()? };
+    let asks = !args.states_clients() && new_client.is_empty();
+    if asks && (args.yes || !std::io::stdin().is_terminal()) {
+        return Err(Failure::usage(NO_CLIENTS));
+    }
+    let generated = match args.scheme() {
         Some(scheme) if scheme.is_rsa() && !new_client.is_empty() => {
             return Err(Failure::usage(
                 "--new-client cannot be used with an RSA key: run `quorate client add` first",
@@ -187,19 +217,15 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
         _ => None,
     };
     let operator = cx.up_to_date().await?;
-    if args.suite.scheme.is_some_and(Scheme::is_rsa_oaep) {
+    if args.scheme().is_some_and(Scheme::is_rsa_oaep) {
         oaep::refuse_hybrid(&operator, args.hybrid).await?;
     }
-    let mut key = new_key(args, cx.home()?.config().threshold)?;
-    if *authority {
-        (key.purpose, key.suite) = (Purpose::Sign, Suite::EcdsaP256);
-    }
+    let mut key = new_key(args, kind, cx.home()?.config().threshold)?;
     if let Some(size) = *place {
         key.nodes = Nodes::Placed(size);
     }
-    let names_nobody = args.client.is_empty() && new_client.is_empty();
-    if args.client.is_empty() && !names_nobody {
-        key.clients = Clients::Nobody;
+    if asks {
+        key.clients = ask_for_clients(&operator).await?;
     }
     let added = add_clients(&operator, new_client, &args.order).await?;
     let mut order = drafter(&operator, &args.order).create_key(&key).await?;
@@ -209,14 +235,6 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
         create.grants.extend(new.map(|(name, client)| Grant { client, name, expires_at }));
         create.grants.sort_by_key(|grant| grant.client);
         create.grants.dedup_by_key(|grant| grant.client);
-    }
-    // Scripts get no question, and keep the default of granting the key to all known clients.
-    let asks = names_nobody && !args.yes && std::io::stdin().is_terminal();
-    if let Action::CreateKey(create) = &mut order.action
-        && asks
-    {
-        let chosen = ask_for_clients(&create.grants)?;
-        create.grants.retain(|g| chosen.iter().any(|name| name == g.name.as_str()));
     }
     if let (Some(owned), Action::CreateKey(create)) = (&generated, &order.action) {
         order.action = ordering::admin(&operator).import_action(create.clone(), owned)?;
@@ -235,9 +253,6 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
     };
     // Only after a success, since programs parse the stderr of a failure as JSON.
     super::backups::warn_if_paused(&operator).await;
-    if names_nobody && !asks && !*is_example {
-        warn_of_default_grants(args, &order.action);
-    }
     Ok(match born(fate) {
         Ordered::Pending(text) => Ordered::Pending(text),
         Ordered::Done(key) => Ordered::Done(Created(key)),
@@ -259,23 +274,6 @@ async fn refuse_presignatures(
     state.set_demands(demands);
     state.revision = current.next_revision();
     Ok(operator.draft_change(&current, Action::SetKeyState(state), life(out)))
-}
-
-/// Warns if a new key goes to all known clients because `--client` named none.
-pub(super) fn warn_of_default_grants(args: &KeyCreate, action: &Action) {
-    let create = match action {
-        Action::CreateKey(create) => create,
-        Action::ImportKey(import) => &import.create,
-        _ => return,
-    };
-    if args.client.is_empty() && !create.grants.is_empty() {
-        let end = if args.grant_days.is_none() { ", without end" } else { "" };
-        eprintln!(
-            "warning: the order grants {} to every known client{end}; --client NAME grants it to \
-             fewer",
-            create.name
-        );
-    }
 }
 
 /// Returns the version that an order has created, if it has come so far.
@@ -308,25 +306,28 @@ impl Render for Created {
 }
 
 /// Asks who may use a new key.
-fn ask_for_clients(known: &[Grant]) -> Result<Vec<String>, Failure> {
-    let names: Vec<String> = known.iter().map(|k| k.name.to_string()).collect();
+async fn ask_for_clients(operator: &Operator) -> Result<Clients, Failure> {
+    let known = match operator.known_clients().await {
+        // Any home may write an order to a file, also one that the cluster does not know.
+        Err(error) if error.is_denied() => Vec::new(),
+        known => known?,
+    };
+    let active = known.into_iter().filter(|client| !client.revoked);
+    let names: Vec<String> = active.filter_map(|client| Some(client.name?.to_string())).collect();
     if names.is_empty() {
-        return Ok(names);
+        return Err(Failure::usage(NO_CLIENTS));
     }
     eprintln!("Clients: {}", names.join(", "));
-    eprint!("Who may use it? Names with spaces between, none, or Enter for all: ");
+    eprint!("Who may use it? Names with spaces between, or none: ");
     let mut line = String::new();
     quorate_host::bounded::read_answer(&mut line).map_err(|e| Failure::io("stdin", &e))?;
     let chosen: Vec<String> =
         line.split([' ', ',', '\n']).filter(|w| !w.is_empty()).map(str::to_owned).collect();
     match &chosen[..] {
-        [] => Ok(names),
+        [] => Err(Failure::usage(NO_CLIENTS)),
         // A client that is really called "none" takes precedence.
-        [word] if word == "none" && !names.contains(word) => Ok(Vec::new()),
-        _ => match chosen.iter().find(|name| !names.contains(name)) {
-            Some(stranger) => Err(Failure::usage(format!("no client {stranger} is known"))),
-            None => Ok(chosen),
-        },
+        [word] if word == "none" && !names.contains(word) => Ok(Clients::Nobody),
+        _ => Ok(Clients::Named(chosen)),
     }
 }
 
@@ -370,26 +371,33 @@ pub(super) fn announce_creation(key: &VerifiedKey) -> String {
 }
 
 /// The options of `key create` and `key import`. `--threshold` overrides the home's default.
-pub(crate) fn new_key(args: &KeyCreate, default_threshold: Option<u16>) -> Result<NewKey, Failure> {
-    let suite = args.suite.scheme.map_or(args.purpose.suite(), Scheme::suite);
-    let hybrid = args.hybrid || args.suite.scheme.is_some_and(Scheme::is_hybrid);
-    let implied = if hybrid { Scheme::Hybrid(suite).purpose() } else { suite.purpose() };
-    // `--suite` alone states the purpose too. The parser has refused a contradiction.
-    let purpose = if suite.allows(args.purpose) { args.purpose } else { implied };
-    let mut key = NewKey::new(KeyName::new(&args.name).map_err(Failure::usage)?, purpose);
-    key.suite = suite;
-    key.hybrid = hybrid;
+pub(crate) fn new_key(
+    args: &KeyCreate,
+    kind: Kind,
+    default_threshold: Option<u16>,
+) -> Result<NewKey, Failure> {
+    let mut key = NewKey::new(KeyName::new(&args.name).map_err(Failure::usage)?, kind.purpose);
+    key.suite = kind.suite;
+    key.hybrid = kind.is_hybrid;
     key.reuse_lost_name = args.reuse_lost_name;
     key.version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;
-    key.nodes = Nodes::Indices(args.committee.clone());
+    if !args.committee.is_empty() {
+        key.nodes = Nodes::Indices(args.committee.clone());
+    }
     key.threshold =
         args.threshold.or(default_threshold).map_or(Threshold::AsOtherKeys, Threshold::Exactly);
     key.tolerance =
         tolerance(args.allow_absent, args.danger_concentrated, args.acknowledge_fragile);
     key.tolerance.allow_absent_once = args.allow_absent_once.unwrap_or(0);
-    key.clients = named_or_all(&args.client);
+    key.clients = Clients::Named(args.client.clone());
     key.grant_days = args.grant_days;
     key.rights = Rights { exportable: args.exportable, quick_deletion: args.quick_deletion };
     Ok(key)
 }
+
+/// The refusal of a command that does not say who gets its key.
+pub(crate) const NO_CLIENTS: &str = "a new key is granted only to the clients that you name: add \
+    --client NAME for each, or --no-client to grant it later with `quorate key grant`";
+
+const AUTHORITY: Kind = Kind { purpose: Purpose::Sign, suite: Suite::EcdsaP256, is_hybrid: false };

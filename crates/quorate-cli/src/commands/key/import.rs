@@ -25,6 +25,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Args;
 use quorate_client::{
     CarriedOut, KeyFile, KeyFileFault, Operator, OwnedKey, Reading,
+    admin::NewKey,
     board::{Inbox, Papers, Pending, Stage},
     minisign::{KEY_ID_TAG, KeyId},
 };
@@ -59,8 +60,8 @@ pub(crate) struct KeyImport {
         value_name = "ID|FILE",
         conflicts_with_all = [
             "purpose", "suite", "threshold", "committee", "allow_absent", "allow_absent_once",
-            "client", "grant_days", "version", "danger_concentrated", "acknowledge_fragile", "exportable",
-            "quick_deletion", "order_out", "order_days",
+            "client", "no_client", "grant_days", "version", "danger_concentrated",
+            "acknowledge_fragile", "exportable", "quick_deletion", "order_out", "order_days",
         ]
     )]
     pub(crate) signed: Option<PathBuf>,
@@ -109,12 +110,16 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
     }
     // The first run composes the order, which contains only the public key.
     let declared = declared_scheme(&file, args)?;
+    let key = create::new_key(&args.create, args.create.kind()?, cx.home()?.config().threshold)?;
+    if !args.create.states_clients() {
+        return Err(Failure::usage(create::NO_CLIENTS));
+    }
     let is_oaep = declared.is_some_and(Scheme::is_rsa_oaep);
     if is_oaep {
         oaep::refuse_hybrid(&operator, args.create.hybrid).await?;
     }
     let (order, owned) =
-        compose(cx, &operator, args, declared, |suite| file.key(suite, reading).map_err(bad))
+        compose(&operator, args, &key, declared, |suite| file.key(suite, reading).map_err(bad))
             .await?;
     if is_oaep {
         oaep::warn_of_import(args.create.yes)?;
@@ -122,7 +127,6 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
     warn_of_rotation(&order.0.action, args.create.yes)?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
     super::backups::warn_if_paused(&operator).await;
-    create::warn_of_default_grants(&args.create, &order.0.action);
     let cluster = operator.cluster();
     let identity = operator.identity().public();
     let roster = cluster.roster();
@@ -168,18 +172,19 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
 /// Returns the scheme of a file's key. An RSA key decrypts only if the command says so, because
 /// its clients could then forge its signatures.
 fn declared_scheme(file: &KeyFile, args: &KeyImport) -> Result<Option<Scheme>, Failure> {
-    let Some(scheme) = file.scheme().filter(|scheme| scheme.is_rsa()) else {
-        return Ok(file.scheme());
-    };
-    let KeyCreate { suite, purpose, .. } = &args.create;
-    if suite.asks_to_decrypt || suite.scheme.is_some_and(Scheme::is_rsa_oaep) {
-        return Ok(Some(scheme.for_purpose(Purpose::Decrypt)));
-    }
-    if suite.scheme.is_none() && *purpose == Purpose::Decrypt {
+    let Some(scheme) = file.scheme() else { return Ok(None) };
+    let (purpose, stated) = (args.create.purpose, args.create.scheme());
+    if purpose.is_none() && stated.is_none() {
+        // The general advice would recommend a purpose that this key cannot have.
         let text = format!("{}: {}", args.from.display(), KeyFileFault::OtherScheme(scheme));
-        return Err(Failure::usage(text).advising("for RSA-OAEP, say --purpose decrypt"));
+        let failure = Failure::usage(text);
+        return Err(match scheme.is_rsa() {
+            true => failure.advising("for RSA-OAEP, say --purpose decrypt"),
+            false => failure.advising("or say --purpose sign"),
+        });
     }
-    Ok(Some(scheme))
+    let decrypts = purpose == Some(Purpose::Decrypt) || stated.is_some_and(Scheme::is_rsa_oaep);
+    Ok(Some(if decrypts { scheme.for_purpose(Purpose::Decrypt) } else { scheme }))
 }
 
 /// Reads a signed order from a file or, if there is no such file, from the inbox.
@@ -205,16 +210,15 @@ async fn signed_order(
 
 /// Builds the import order and reads the key, whose interpretation depends on the order's suite.
 async fn compose(
-    cx: &Context,
     operator: &Operator,
     args: &KeyImport,
+    key: &NewKey,
     declared: Option<Scheme>,
     read: impl FnOnce(Suite) -> Result<OwnedKey, Failure>,
 ) -> Result<((Order, SignedOrder), OwnedKey), Failure> {
-    let key = create::new_key(&args.create, cx.home()?.config().threshold)?;
-    let (mut create, head) = ordering::admin(operator).imported_version(&key).await?;
+    let (mut create, head) = ordering::admin(operator).imported_version(key).await?;
     // `--purpose sign` leaves the choice among the signing suites to the file.
-    let stated = args.create.suite.scheme;
+    let stated = args.create.scheme();
     if let Some(scheme) = declared.filter(|s| stated.is_none() && s.suite().allows(create.purpose))
     {
         create.suite = scheme.suite();

@@ -111,6 +111,7 @@ async fn create(client: &Client, args: &Create) -> Result<Report, Failure> {
         (key.allow_absent > 0, "--allow-absent"),
         (key.allow_absent_once.is_some(), "--allow-absent-once"),
         (!key.client.is_empty(), "--client"),
+        (key.no_client, "--no-client"),
         (!args.new_client.is_empty(), "--new-client"),
         (args.authority, "--authority"),
         (key.grant_days.is_some(), "--grant-days"),
@@ -120,12 +121,12 @@ async fn create(client: &Client, args: &Create) -> Result<Report, Failure> {
         (key.exportable, "--exportable"),
         (key.quick_deletion, "--quick-deletion"),
     ])?;
-    if let Some(scheme) = key.suite.scheme.filter(|scheme| scheme.is_rsa()) {
+    if let Some(scheme) = key.scheme().filter(|scheme| scheme.is_rsa()) {
         return Err(Failure::usage(format!(
             "--suite {scheme} is for operators: a mandate makes no RSA keys"
         )));
     }
-    let new = new_key(key, None)?;
+    let new = new_key(key, key.kind()?, None)?;
     if new.hybrid {
         check_hybrid(client, &key.name, new.purpose).await?;
     }

@@ -9,14 +9,17 @@ use quorate_control::{
     plan::Plan,
     snapshot::{Doubt, Freeze, RuleName, Snapshot},
 };
-use quorate_types::{Action, Disabled, KeyVersion, Millis, Revised};
+use quorate_types::{Action, Disabled, KeyVersion, Millis, Purpose, Revised};
 use serde_json::json;
 
 /// Returns a file with the usual clients and these tables.
 pub(super) fn file(tables: &str) -> Source {
     let clients =
         (0..CLIENTS).map(world::client).map(|c| format!("{} = \"{}\"\n", c.name, c.client));
-    parse(&format!("[defaults]\nthreshold = 3\n[clients]\n{}{tables}", clients.collect::<String>()))
+    parse(&format!(
+        "[defaults]\npurpose = 'decrypt'\nthreshold = 3\n[clients]\n{}{tables}",
+        clients.collect::<String>()
+    ))
 }
 
 pub(super) fn planned(cluster: &Snapshot, tables: &str) -> Plan {
@@ -100,17 +103,62 @@ fn appended_authoritative_line_is_explained() {
 }
 
 #[test]
-fn empty_list_of_claims_never_passes_silently() {
+fn claim_lists_values_or_accepts_any() {
     let tables = |values| format!("[[keys.k0.grants]]\nclient = 'c0'\nclaims.user = {values}");
     let cluster = cluster(&[&tables("'any'")]);
     assert!(!drifts(&cluster, &authoritative(&tables("'any'"))));
-    let plan = planned(&cluster, &tables("[]"));
-    assert!(plan.items.is_empty() && matches!(plan.remarks[..], [Remark::EmptyClaim { .. }]));
-    for (values, advice) in
-        [("[]", "would accept every value"), ("'ada'", "a list"), ("[1]", "a list")]
-    {
-        let mistake = Desired::resolve(&authoritative(&tables(values)), &cluster).unwrap_err();
-        assert!(mistake.to_string().contains(advice), "{mistake}");
+    for values in ["'ada'", "[1]"] {
+        let mistake = Desired::resolve(&file(&tables(values)), &cluster).unwrap_err();
+        assert!(mistake.to_string().contains("a list"), "{mistake}");
+    }
+}
+
+#[test]
+fn empty_lists_are_refused_in_every_file() {
+    let grant = "[[keys.k0.grants]]\nclient = 'c0'";
+    let mandate = "[mandates.'a/']\nclient = 'c0'\nquota = 1";
+    let lists = [
+        (grant, "claims.user = []"),
+        (grant, "operations = []"),
+        ("[keys.k0]", "nodes = []"),
+        (mandate, "suites = []"),
+        (mandate, "committees = []"),
+        (mandate, "committees = [[]]"),
+    ];
+    let texts = lists.map(|(table, line)| (file("").text + &format!("{table}\n{line}"), line));
+    for (text, line) in texts.into_iter().chain([("[defaults]\nnodes = []".into(), "nodes = []")]) {
+        for head in ["", "authoritative = false\n", "authoritative = true\n"] {
+            let parsed = File::parse("f".as_ref(), format!("{head}{text}"));
+            let resolved = parsed.and_then(|source| Desired::resolve(&source, &cluster(&[])));
+            let mistake = resolved.unwrap_err().to_string();
+            assert!(mistake.contains("must not be empty") && mistake.ends_with(line), "{mistake}");
+        }
+    }
+}
+
+#[test]
+fn only_a_new_key_needs_a_purpose() {
+    let cluster = cluster(&["[keys.k0]\npurpose = 'sign'"]);
+    let resolve = |default: &str, entry: &str| {
+        let text = format!("[defaults]\nthreshold = 3\n{default}\n[keys.k0]\n[keys.k1]\n{entry}");
+        let desired =
+            Desired::resolve(&parse(&text), &cluster).map_err(|error| error.to_string())?;
+        assert!(desired.keys[&key_name(0)].creation.is_none() && desired.remarks.is_empty());
+        Ok::<_, String>(desired.keys[&key_name(1)].creation.as_ref().unwrap().purpose)
+    };
+    for entry in ["", "hybrid = true"] {
+        let mistake = resolve("", entry).unwrap_err();
+        assert!(mistake.contains("k1 is a new key") && mistake.contains("`wrap`"), "{mistake}");
+    }
+    for (default, entry, purpose) in [
+        ("", "purpose = 'decrypt'", Purpose::Decrypt),
+        ("", "suite = 'ecdsa-p256'", Purpose::Sign),
+        ("purpose = 'wrap'", "", Purpose::Wrap),
+        ("purpose = 'wrap'", "purpose = 'derive'", Purpose::Derive),
+        ("purpose = 'wrap'", "suite = 'ecdsa-p256'", Purpose::Sign),
+        ("purpose = 'wrap'", "suite = 'voprf-ristretto255'", Purpose::Wrap),
+    ] {
+        assert_eq!(resolve(default, entry), Ok(purpose), "{default} {entry}");
     }
 }
 
@@ -325,24 +373,12 @@ fn demands_of_a_key_are_checked() {
 }
 
 #[test]
-fn lists_and_grants_that_mislead_are_reported() {
-    let (cluster, grant) = (cluster(&[]), "[[keys.k0.grants]]\nclient = 'c0'");
-    let mandate = "[mandates.'a/']\nclient = 'c0'\nquota = 1";
-    for (table, line, is_refused) in [
-        (grant, "operations = []", true),
-        ("[keys.k0]", "nodes = []", true),
-        (mandate, "suites = []", true),
-        (mandate, "committees = [[]]", true),
-        (grant, "until = '2001-01-01'", false),
-        (grant, "context = ['env=a', 'env=b']", false),
-    ] {
-        let tables = format!("{table}\n{line}");
+fn grants_that_allow_nothing_are_reported() {
+    let cluster = cluster(&[]);
+    for line in ["until = '2001-01-01'", "context = ['env=a', 'env=b']"] {
+        let tables = format!("[[keys.k0.grants]]\nclient = 'c0'\n{line}");
         assert_eq!(planned(&cluster, &tables).remarks.len(), 1, "{line}");
-        assert_eq!(
-            Desired::resolve(&authoritative(&tables), &cluster).is_err(),
-            is_refused,
-            "{line}"
-        );
+        assert!(Desired::resolve(&authoritative(&tables), &cluster).is_ok(), "{line}");
     }
 }
 

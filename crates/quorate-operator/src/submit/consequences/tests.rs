@@ -38,7 +38,11 @@ fn granting(edit: impl FnOnce(&mut KeyGrant)) -> Action {
 }
 
 fn accepting(users: &[&str]) -> Action {
-    granting(|grant| grant.claims = vec![RequiredClaim::new("user", users).unwrap()])
+    let claim = match users {
+        [] => RequiredClaim::any("user"),
+        users => RequiredClaim::new("user", users),
+    };
+    granting(|grant| grant.claims = vec![claim.unwrap()])
 }
 
 fn onsets(found: &[Consequence]) -> Vec<(&str, Onset)> {

@@ -177,7 +177,7 @@ fn meet_states_conditions_once_and_within_limits() {
     let entries =
         |first, count| requiring(names(first, count).map(|name| entry(&name, None)).collect());
     let claims = |first, count| KeyGrant {
-        claims: names(first, count).map(|name| RequiredClaim::new(&name, &[]).unwrap()).collect(),
+        claims: names(first, count).map(|name| RequiredClaim::any(&name).unwrap()).collect(),
         ..any()
     };
     for (count, fits) in [(8, true), (9, false)] {

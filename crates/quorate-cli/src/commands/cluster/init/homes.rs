@@ -377,7 +377,11 @@ impl Render for InitReport {
         // Suggest first commands only for the homes that were created here.
         if self.elsewhere.len() < roster.operators.len() {
             let operator = |at: u16| format!("  quorate --home {dir}/operator-{at}");
-            lines.push(format!("{} key create demo", operator(1)));
+            let whom = match self.has_client {
+                true => format!("--client {}", args.client_name),
+                false => "--no-client".to_owned(),
+            };
+            lines.push(format!("{} key create demo --purpose wrap {whom}", operator(1)));
             lines
                 .extend((2..=roster.quorum).map(|at| format!("{} order approve ID", operator(at))));
         }
