@@ -117,7 +117,7 @@ impl Generator {
             (Extra::EarlierRelease, seed % 13 < 3),
             (Extra::SecondCoordinator, seed % 7 < 3),
             (Extra::Traffic, seed % 11 < 6),
-            (Extra::Strict, seed % 17 < 8),
+            (Extra::Trials, seed % 17 < 8),
             // A file would have to state the dates.
             (Extra::ShortGrants, !has_plans),
             // A file has that member.

@@ -258,11 +258,7 @@ impl Life {
                 self.model.foresee(step);
                 match extra {
                     Extra::EarlierRelease => self.found_outdated(),
-                    Extra::Strict => {
-                        self.world.is_strict = true;
-                        Ok(())
-                    }
-                    Extra::ShortGrants => Ok(()),
+                    Extra::Trials | Extra::ShortGrants => Ok(()),
                     Extra::BareGroup => self.order("group remove web approver")?.ok().map(drop),
                     Extra::SecondCoordinator => self.add_coordinator(),
                     Extra::Traffic => self.start_traffic(),

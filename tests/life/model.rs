@@ -55,7 +55,7 @@ pub(crate) struct Model {
     /// The first coordinator is offline.
     pub(crate) is_coordinator_away: bool,
     pub(crate) has_traffic: bool,
-    is_strict: bool,
+    pub(crate) has_trials: bool,
     pub(crate) has_short_grants: bool,
     has_bare_group: bool,
     /// The machines that still have the last release.

@@ -30,7 +30,7 @@ use tokio::net::TcpSocket;
 
 /// The directory in which all nodes archive their logs.
 pub(crate) const ARCHIVES: &str = "archives";
-/// In strict mode, the exit code of an order that is not in effect yet.
+/// The exit code of an order that is not in effect yet.
 const OPEN: i32 = 9;
 
 pub(crate) struct World {
@@ -43,7 +43,6 @@ pub(crate) struct World {
     pub(crate) turn: Arc<Mutex<()>>,
     /// The homes whose programs are those of the last release. A command without a home has the empty one.
     pub(crate) outdated: BTreeSet<String>,
-    pub(crate) is_strict: bool,
     pub(crate) dir: TempDir,
 }
 
@@ -51,7 +50,7 @@ pub(crate) struct World {
 pub(crate) struct Process {
     child: Child,
     line: String,
-    is_strict: bool,
+    is_outdated: bool,
     output: [tempfile::NamedTempFile; 2],
 }
 
@@ -59,7 +58,8 @@ pub(crate) struct Process {
 #[derive(Debug)]
 pub(crate) struct Ran {
     line: String,
-    pub(crate) is_strict: bool,
+    /// Whether an earlier release has run, which exits with 0 also for what is not in effect.
+    pub(crate) is_outdated: bool,
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
@@ -75,7 +75,6 @@ impl World {
             ports: RefCell::default(),
             turn: Arc::default(),
             outdated,
-            is_strict: false,
             dir,
         };
         world.run("quorate cluster init --local 5 --threshold 3 --operators 3 --coordinators 1 --dir c").ok()?;
@@ -136,7 +135,6 @@ impl World {
         let name = words.next().expect("a line names its program");
         let home = words.clone().skip_while(|word| *word != "--home").nth(1);
         let is_outdated = self.outdated.contains(home.unwrap_or_default());
-        let is_strict = self.is_strict && !is_outdated;
         let mut command = Command::new(match env::var_os("QUORATE_BIN") {
             _ if is_outdated => earlier_binaries().expect("QUORATE_OLD_BINARIES is set").join(name),
             Some(folder) => PathBuf::from(folder).join(name),
@@ -146,14 +144,14 @@ impl World {
         let output =
             [(); 2].map(|()| tempfile::NamedTempFile::new_in(&self.dir).expect("a scratch file"));
         let [stdout, stderr] = output.each_ref().map(|file| file.reopen().expect("a scratch file"));
-        command
-            .args(words)
-            .current_dir(&self.dir)
-            .env("TOKIO_WORKER_THREADS", "1")
-            .env_remove("QUORATE_STRICT")
-            .envs(is_strict.then_some(("QUORATE_STRICT", "1")));
+        command.args(words).current_dir(&self.dir).env("TOKIO_WORKER_THREADS", "1");
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr).spawn();
-        Process { child: child.expect("the program starts"), line: line.into(), is_strict, output }
+        Process {
+            child: child.expect("the program starts"),
+            line: line.into(),
+            is_outdated,
+            output,
+        }
     }
 
     /// Waits for the end of a process, and adds its output to the transcript.
@@ -168,7 +166,7 @@ impl World {
             "$ {line}\n{stderr}{brief}\nexit {code} after {} ms",
             begun.elapsed().as_millis()
         ));
-        Ran { line, is_strict: process.is_strict, code, stdout, stderr }
+        Ran { line, is_outdated: process.is_outdated, code, stdout, stderr }
     }
 
     pub(crate) fn note(&self, text: &str) {
@@ -356,9 +354,9 @@ impl Ran {
         ))
     }
 
-    /// The same for a command whose order is not in effect yet. In strict mode, 9 takes the place of 0.
+    /// The same for a command whose order is not in effect yet. 9 takes the place of 0.
     pub(crate) fn stays_open(self, codes: &[i32]) -> Result<Self> {
-        let open = if self.is_strict { OPEN } else { 0 };
+        let open = if self.is_outdated { 0 } else { OPEN };
         self.exits(&Vec::from_iter(codes.iter().map(|code| if *code == 0 { open } else { *code })))
     }
 
@@ -368,7 +366,7 @@ impl Ran {
     }
 
     pub(crate) fn is_open(&self) -> bool {
-        self.is_strict && self.code == OPEN
+        self.code == OPEN
     }
 
     /// Returns whether a recovery's run warns of a coordinator without the roster.

@@ -17,7 +17,7 @@ mod refresh;
 mod rollback;
 mod traffic;
 
-use quorate_tests::{Cluster, eventually, json, ok, stderr};
+use quorate_tests::{Cluster, eventually, json, left_pending_json, ok, stderr};
 use serde_json::{Value, json};
 use std::{fs, process::Output, time::Duration};
 
@@ -42,6 +42,12 @@ fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
 #[track_caller]
 fn ask(cluster: &Cluster, line: &str) -> Value {
     json(&run(cluster, "operator-1", &format!("--output json {line}")))
+}
+
+/// Returns the report of a command that leaves its order to a second operator.
+#[track_caller]
+fn propose(cluster: &Cluster, line: &str) -> Value {
+    left_pending_json(&run(cluster, "operator-1", &format!("--output json {line}")))
 }
 
 /// Does [`ask`] for a loop: a command that fails without a report yields `null`.
@@ -90,14 +96,14 @@ fn clients<N: AsRef<str>>(cluster: &Cluster, names: &[N]) -> String {
 #[track_caller]
 fn apply(cluster: &Cluster, text: &str) -> Output {
     write(cluster, text);
-    assert_eq!(ask(cluster, "apply FILE --yes")["stage"], "open");
+    assert_eq!(propose(cluster, "apply FILE --yes")["stage"], "open");
     run(cluster, "operator-2", "apply FILE --yes")
 }
 
 /// Proposes an order as the first operator, and approves it as the second.
 #[track_caller]
 fn order(cluster: &Cluster, line: &str) {
-    let id = ask(cluster, line)["order"].as_str().unwrap().to_owned();
+    let id = propose(cluster, line)["order"].as_str().unwrap().to_owned();
     ok(&run(cluster, "operator-2", &format!("order approve {id} --yes")));
 }
 
@@ -190,8 +196,8 @@ fn twenty_keys_take_one_apply_and_approval() {
     assert_exit(&drift, 6);
     assert!(String::from_utf8_lossy(&drift.stdout).contains("no answer from node-5"));
 
-    let id = ask(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
-    assert_eq!(ask(cluster, "apply FILE --yes")["order"], id);
+    let id = propose(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
+    assert_eq!(propose(cluster, "apply FILE --yes")["order"], id);
     assert_eq!(ask(cluster, "key list"), json!([]));
     other_file_signs_nothing(cluster, &text, &id);
     ok(&run(cluster, "operator-2", &format!("order approve {id} --file FILE --yes")));

@@ -58,7 +58,7 @@ fn overtaken_orders_are_findings() {
 
 #[test]
 #[ignore = "long"]
-fn strict_mode_admits_what_it_cannot_know() {
+fn confirmation_admits_what_it_cannot_know() {
     passes("strict-recoveries");
 }
 
@@ -196,7 +196,7 @@ fn signers_see_the_wait_for_a_withdrawn_grant() {
 
 #[test]
 #[ignore = "long"]
-fn limits_hold_at_the_end_of_a_strict_life() {
+fn limits_hold_at_the_end_of_a_life() {
     passes("trials");
 }
 

@@ -125,7 +125,7 @@ impl Life {
             key.is_disabled |= key.approvals.contains(&Scope::Group)
                 && list(&report["disabled"]).any(|d| d["key"] == name.to_string());
         }
-        // Strict mode cannot tell whether a key that was disabled before an earlier recovery is meant to be.
+        // The command cannot tell whether a key that was disabled before an earlier recovery is meant to be.
         let is_meant = |kept: &Value| {
             self.model
                 .keys

@@ -54,7 +54,7 @@ impl Life {
             && self.model.is_whole()
             && self.model.unerased.count() == 0
             && !self.model.is_earlier_release;
-        if is_kept { self.eventually(|life| life.check_freezes("--all-kinds")) } else { Ok(()) }
+        if is_kept { self.eventually(|life| life.check_freezes("")) } else { Ok(()) }
     }
 
     /// Reads the archives and all disks, and ends the cluster.

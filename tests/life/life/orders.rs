@@ -78,8 +78,8 @@ impl Life {
             }
             (false, _) => ran.exits(done),
             (true, false) => ran.exits(&[WAITS]),
-            // A rule that waits is on the board, which only strict mode does not count as done.
-            (true, true) if ran.is_strict => ran.exits(&[&[WAITS], &done[1..]].concat()),
+            // A rule that waits is on the board, which an earlier release counts as done.
+            (true, true) if !ran.is_outdated => ran.exits(&[&[WAITS], &done[1..]].concat()),
             (true, true) => ran.exits(done),
         }
     }

@@ -135,9 +135,9 @@ impl Life {
         self.end_guards(&plan)
     }
 
-    /// `apply` has nothing left to do. In strict mode it reports what an earlier command has left waiting.
+    /// `apply` has nothing left to do. It reports what an earlier command has left waiting.
     fn check_finished(&self, ran: Ran) -> Result<Ran> {
-        let waits = (ran.is_strict && !self.model.waiting.is_empty()).then_some(WAITS);
+        let waits = (!ran.is_outdated && !self.model.waiting.is_empty()).then_some(WAITS);
         ran.exits(&[self.done_by_all(), waits.as_slice()].concat())
     }
 
@@ -165,7 +165,7 @@ impl Life {
         plan
     }
 
-    /// Strict mode also fails for a difference that no plan mends. If `plan` confirms that, it is done.
+    /// `apply` also fails for a difference that no plan mends. If `plan` confirms that, it is done.
     fn apply_as(&self, signer: usize) -> Ran {
         let home = &self.homes(None)[signer];
         let mut ran = self.submit_to_all(home, &format!("apply {FILE} --yes"));

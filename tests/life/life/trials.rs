@@ -13,8 +13,7 @@ const PER_DAY: usize = 3;
 
 impl Life {
     pub(super) fn take_trials(&mut self) -> Result {
-        // Only strict mode tells by the exit code whether an order is in effect.
-        if !self.world.is_strict || self.model.is_earlier_release || self.model.away.count() > 0 {
+        if !self.model.has_trials || self.model.is_earlier_release || self.model.away.count() > 0 {
             return Ok(());
         }
         self.world.note("==== trials");

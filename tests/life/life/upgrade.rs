@@ -15,7 +15,6 @@ impl Life {
         self.world.stop_all();
         let mut life = Self::found(self.checks, self.model.clone())?;
         (life.steps, life.unreported) = (mem::take(&mut self.steps), self.unreported.take());
-        life.world.is_strict = self.world.is_strict;
         *self = life;
         Ok(())
     }

@@ -30,7 +30,7 @@ impl Model {
                     self.outdated.insert(Host::SecondCoordinator);
                 }
             }
-            Step::With(Extra::Strict) => self.is_strict = true,
+            Step::With(Extra::Trials) => self.has_trials = true,
             Step::With(Extra::BareGroup) => self.has_bare_group = true,
             Step::With(Extra::ShortGrants) => self.has_short_grants = true,
             Step::Upgrade(host) => self.upgrade(host),

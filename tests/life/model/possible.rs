@@ -97,7 +97,7 @@ impl Model {
                     Extra::EarlierRelease => {
                         self.is_earlier_release || self.has_second_coordinator || self.has_traffic
                     }
-                    Extra::Strict => self.is_strict,
+                    Extra::Trials => self.has_trials,
                     Extra::BareGroup => self.has_bare_group,
                     Extra::ShortGrants => self.has_short_grants,
                     Extra::SecondCoordinator => self.has_second_coordinator,

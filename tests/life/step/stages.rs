@@ -74,8 +74,8 @@ pub(crate) enum Extra {
     SecondCoordinator,
     /// A Transit gateway of `Ann`, whose caller never rests.
     Traffic,
-    /// Commands exit with 0 only for what is in effect.
-    Strict,
+    /// The life ends with trials of what the model does not count.
+    Trials,
     /// The operators' grants for `Eve` and the group expire within forty days.
     ShortGrants,
     /// The group loses the member with which it was founded, so that it can be empty.
@@ -87,7 +87,7 @@ impl Extra {
         Self::EarlierRelease,
         Self::SecondCoordinator,
         Self::Traffic,
-        Self::Strict,
+        Self::Trials,
         Self::ShortGrants,
         Self::BareGroup,
     ];

@@ -1,6 +1,7 @@
 //! Plans under a cooling-off.
 
 use super::*;
+use quorate_tests::left_pending;
 
 /// A file with the keys `x` and `y`, and the members of the groups `g` and `h`.
 fn text(head: &str, wait: &str, [x, y]: [&str; 2], [g, h]: [&str; 2]) -> String {
@@ -40,7 +41,7 @@ fn gains_wait_and_losses_act_at_once() {
     assert_exit(&apply(cluster, &text(head, "2d", ["h b c d", "b c d"], ["", "a"])), 8);
     eventually("the plan is done", || {
         assert!(opens(cluster, "a", &x));
-        let resumed = run(cluster, "operator-3", "--strict apply FILE --yes");
+        let resumed = run(cluster, "operator-3", "apply FILE --yes");
         assert!(matches!(resumed.status.code(), Some(0 | 8)), "{}", stderr(&resumed));
         resumed.status.success()
     });
@@ -52,7 +53,7 @@ fn gains_wait_and_losses_act_at_once() {
     assert_eq!([holders(&x), holders(&y)], ["acd", "cd"]);
     assert_eq!(changes(cluster), [""; 0]);
     assert_exit(&run(cluster, "operator-3", "plan PART --check"), 6);
-    assert_exit(&run(cluster, "operator-3", "--strict apply FILE --yes"), 8);
+    assert_exit(&run(cluster, "operator-3", "apply FILE --yes"), 8);
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
 
     // Further withdrawals act at once: from a key whose gain is still to come, and from one with a bridge.
@@ -62,7 +63,8 @@ fn gains_wait_and_losses_act_at_once() {
         assert_eq!(changes(cluster), [loss]);
         let proposed = stderr(&run(cluster, "operator-1", "apply FILE --yes"));
         assert!(proposed.contains("only losses") && proposed.contains("freeze key"), "{proposed}");
-        ok(&run(cluster, "operator-2", "--strict apply FILE --yes"));
+        // The plan leaves the gains out.
+        left_pending(&run(cluster, "operator-2", "apply FILE --yes"));
     }
     assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
 
@@ -77,7 +79,7 @@ fn gains_wait_and_losses_act_at_once() {
     write(cluster, &text(head, "2d", ["h d", "d"], ["", "a"]));
     let unconfirmed = run(cluster, "operator-1", "apply FILE");
     assert!(!unconfirmed.status.success() && stderr(&unconfirmed).contains("nothing is vetoed"));
-    assert_ne!(ask(cluster, "apply FILE --yes")["opposed"], json!([]));
+    assert_ne!(attempt(cluster, "apply FILE --yes")["opposed"], json!([]));
     await_no_waiting(cluster);
     assert_no_drift(cluster);
 }
@@ -116,7 +118,7 @@ fn grant_that_a_vetoed_rival_cuts_is_reported_and_made_again() {
         &(clients(cluster, &["a", "b"]) + "[rules]\ncooling_off = \"45s\"\n" + key),
     ));
     let announce = |line: &str| {
-        let id = ask(cluster, line)["order"].as_str().unwrap()[..8].to_owned();
+        let id = propose(cluster, line)["order"].as_str().unwrap()[..8].to_owned();
         assert_exit(&run(cluster, "operator-2", &format!("order approve {id} --yes")), 8);
         id
     };

@@ -1,6 +1,7 @@
 //! `quorate doctor`, and the clients that may read what it reads.
 
 use super::*;
+use quorate_tests::left_pending;
 
 /// Returns the subjects of the findings with this severity.
 fn subjects(report: &Value, severity: &str) -> Vec<String> {
@@ -120,12 +121,12 @@ fn finding(cluster: &Cluster, home: &str, code: &str) -> Option<Value> {
 fn doctor_sees_forks_and_vetoed_plans() {
     let cluster = &Cluster::of(3).threshold(2).operators(3).start();
     let rival = cluster.home("rival").display().to_string();
-    ok(&run(
+    left_pending(&run(
         cluster,
         "operator-1",
         &format!("key create k --purpose decrypt --client client --order-out {rival}"),
     ));
-    ok(&run(cluster, "operator-3", &format!("order sign {rival} --yes")));
+    left_pending(&run(cluster, "operator-3", &format!("order sign {rival} --yes")));
     let text = clients(cluster, &["ci"])
         + "[groups.a]\nmembers = [\"ci\"]\n[groups.b]\nmembers = [\"ci\"]\n\
            [keys.k]\npurpose = \"decrypt\"\nthreshold = 2\ngroups = [\"a\"]\n[rules]\n\
@@ -195,7 +196,7 @@ fn doctor_wants_a_new_copy_and_says_things_once() {
         assert_eq!(finding(cluster, "operator-1", "backup_not_fetched"), None);
     };
     // The copy is younger than the roster's date, and older than its effect.
-    let proposed = ask(cluster, "cluster coordinator remove coordinator-2 --yes");
+    let proposed = propose(cluster, "cluster coordinator remove coordinator-2 --yes");
     fetch();
     let id = proposed["order"].as_str().unwrap();
     ok(&run(cluster, "operator-2", &format!("order approve {id} --yes")));

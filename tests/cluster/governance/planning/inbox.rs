@@ -1,10 +1,11 @@
 //! What `apply` does with the plans and waiting orders that it finds.
 
 use super::*;
+use quorate_tests::left_pending;
 
 /// Has a grant of the key `k` to client `a` wait, and returns the order's hash.
 fn waiting_grant(cluster: &Cluster) -> Value {
-    let id = ask(cluster, "key grant k --client a")["order"].as_str().unwrap().to_owned();
+    let id = propose(cluster, "key grant k --client a")["order"].as_str().unwrap().to_owned();
     assert_exit(&run(cluster, "operator-2", &format!("order approve {id} --yes")), 8);
     let unwanted = ask(cluster, "plan FILE")["unwanted"][0].take();
     assert!(unwanted.as_str().unwrap().starts_with(&id));
@@ -20,9 +21,9 @@ fn apply_vetoes_after_signing_and_in_an_outage() {
     let text = clients(cluster, &["a"]) + rest;
     ok(&apply(cluster, &text));
     write(cluster, &(text + "[keys.new]\n"));
-    let plan = ask(cluster, "apply FILE --yes")["order"].take();
+    let plan = propose(cluster, "apply FILE --yes")["order"].take();
     let grant = waiting_grant(cluster);
-    let again = ask(cluster, "apply FILE --yes");
+    let again = propose(cluster, "apply FILE --yes");
     assert_eq!((&again["order"], &again["opposed"]), (&plan, &json!([grant])));
     await_no_waiting(cluster);
 
@@ -42,7 +43,7 @@ fn stale_plan_is_named_and_finished_one_closed() {
     let head = clients(cluster, &["a", "b"]) + "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n";
     ok(&apply(cluster, &format!("{head}[keys.k]\n")));
     write(cluster, &format!("{head}[keys.k]\nclients = [\"a\"]\n"));
-    let id = ask(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
+    let id = propose(cluster, "apply FILE --yes")["order"].as_str().unwrap().to_owned();
     assert_eq!(ask(cluster, "order pending")[0]["stage"], "open");
     order(cluster, "key grant k --client b");
     assert_eq!(ask(cluster, "order pending")[0]["stage"], "stale");
@@ -62,7 +63,7 @@ fn stale_plan_is_named_and_finished_one_closed() {
     cluster.wait_until_serving();
     order(cluster, "key create new --purpose decrypt --client a --threshold 2");
     assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
-    let closed = run(cluster, "operator-3", "--strict apply FILE");
+    let closed = run(cluster, "operator-3", "apply FILE");
     assert!(closed.status.success() && !stderr(&closed).contains("continuing"), "{closed:?}");
     assert_eq!(ask(cluster, "order pending"), json!([]));
 }
@@ -101,11 +102,11 @@ fn equal_plans_end_in_one() {
     let author = |at: usize| plans[at]["proposed_by"][0].as_str().unwrap();
 
     // The oldest plan's author approves the next, and withdraws their own.
-    assert_exit(&run(cluster, author(0), "--strict apply FILE --yes"), 0);
+    assert_exit(&run(cluster, author(0), "apply FILE --yes"), 0);
     assert_no_drift(cluster);
     let planned = ok(&run(cluster, author(0), "plan PART --check"));
     assert!(planned.contains("STALE") && !planned.contains("DIFFERS"), "{planned}");
-    assert_exit(&run(cluster, author(2), "--strict apply FILE"), 0);
+    assert_exit(&run(cluster, author(2), "apply FILE"), 0);
     assert_eq!(ask(cluster, "order pending"), json!([]));
 }
 
@@ -121,7 +122,7 @@ fn rotation_shows_the_grants_in_force_and_advises_no_freeze() {
     let id = ask(cluster, "order pending")[0]["id"].as_str().unwrap().to_owned();
     let approved = run(cluster, "operator-2", &format!("order approve {id} --yes"));
     ok(&approved);
-    for text in [ok(&proposed), stderr(&approved)] {
+    for text in [left_pending(&proposed), stderr(&approved)] {
         assert!(text.contains("7 items a day") && !text.contains("a without end"), "{text}");
     }
     for output in
