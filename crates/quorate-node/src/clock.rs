@@ -1,5 +1,6 @@
 //! The wall clock, for times that others state, and the monotonic clock, for durations.
 
+use crate::timing::{MAX_CLOCK_STEP, NONCE_LIFETIME};
 use quorate_types::Millis;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -10,6 +11,21 @@ pub struct Now {
     pub wall: Millis,
     /// The time since a fixed moment of this process, which never jumps.
     pub steady: Duration,
+}
+
+impl Now {
+    /// Returns whether the wall clock has moved against the monotonic one since `earlier`. It does
+    /// when a memory image resumes, since only the wall clock counts the time in between.
+    pub(crate) fn has_jumped_since(self, earlier: Self) -> bool {
+        let offset = |now: Self| i128::from(now.wall.0) - now.steady.as_millis().cast_signed();
+        offset(self).abs_diff(offset(earlier)) > MAX_CLOCK_STEP.as_millis()
+    }
+
+    /// Returns whether a nonce pair or presignature that was `drawn` then must not sign any more.
+    /// After a jump this process may be a copy, whose original has signed with it.
+    pub(crate) fn outlives_nonce(self, drawn: Self) -> bool {
+        self.steady >= drawn.steady + NONCE_LIFETIME || self.has_jumped_since(drawn)
+    }
 }
 
 /// 2025-01-01, when no release was out yet.

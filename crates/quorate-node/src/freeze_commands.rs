@@ -31,6 +31,9 @@ pub(super) struct FreezeArgs {
     /// Ends the freeze after this many hours. Default: it lasts until `quorate-node thaw`.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     hours: Option<u16>,
+    /// Freezes the name even if this node knows no such key.
+    #[arg(long, requires = "key")]
+    unchecked: bool,
 }
 
 #[derive(Args)]
@@ -44,7 +47,7 @@ pub(super) struct ThawArgs {
 #[derive(Args)]
 #[group(multiple = false)]
 struct TargetArgs {
-    /// Only this key, by its name and not by an alias.
+    /// Only this key, by its name or an alias.
     #[arg(long)]
     key: Option<KeyName>,
     /// Only this client, by its public key.
@@ -62,18 +65,51 @@ pub(super) fn freeze(args: FreezeArgs) -> Result<ExitCode, Failure> {
     let (home, since) = (&args.home.home, SystemClock::start().now().wall);
     // A file in a mistyped folder would freeze nothing.
     let config = Config::load(home).map_err(Failure::from_config)?;
-    let target = args.target.named().unwrap_or(Target::Everything);
+    let mut target = args.target.named().unwrap_or(Target::Everything);
+    let mut doubt = None;
+    if let Target::Key(name) = &mut target {
+        match block_on(probe::resolve_key(&config, name))? {
+            Ok(Some(key)) => *name = key,
+            _ if args.unchecked => {}
+            Ok(None) => {
+                let text = format!(
+                    "nothing is frozen: this node knows no key or alias {name}; --unchecked freezes \
+                     the name anyway"
+                );
+                return Err(Failure(text.into(), USAGE));
+            }
+            // A stopped node must still get its freeze before it starts.
+            Err(error) => {
+                doubt = Some(format!(
+                    "written, but not confirmed: {error}. A stopped node obeys it from its next \
+                     start. If {name} is an alias or mistyped, that stops nothing: repeat this \
+                     command when the node runs, or leave out --key"
+                ));
+            }
+        }
+    }
     let until = args.hours.map(|hours| since.plus(u64::from(hours) * 3_600_000));
     let mut freezes = own_freezes::read(home);
     freezes.retain(|freeze| freeze.target != target && freeze.acts(since));
     freezes.push(OwnFreeze { target, since, until, by: args.by, reason: args.reason });
-    apply(home, &config, &freezes)
+    store(home, &freezes)?;
+    match doubt {
+        Some(text) => Err(Failure(text.into(), 1)),
+        None => await_node(&config, &freezes),
+    }
 }
 
 pub(super) fn thaw(args: ThawArgs) -> Result<ExitCode, Failure> {
     let (home, now) = (&args.home.home, SystemClock::start().now().wall);
     let config = Config::load(home).map_err(Failure::from_config)?;
-    let (target, mut freezes) = (args.target.named(), own_freezes::read(home));
+    let (mut target, mut freezes) = (args.target.named(), own_freezes::read(home));
+    // The file has the name of a key that was frozen by its alias.
+    if let Some(Target::Key(name)) = &mut target
+        && freezes.iter().all(|freeze| freeze.target != Target::Key(name.clone()))
+        && let Ok(Some(key)) = block_on(probe::resolve_key(&config, name))?
+    {
+        *name = key;
+    }
     let before = freezes.len();
     freezes.retain(|freeze| target.as_ref().is_some_and(|target| freeze.target != *target));
     if freezes.len() == before {
@@ -82,11 +118,12 @@ pub(super) fn thaw(args: ThawArgs) -> Result<ExitCode, Failure> {
         return Err(Failure(text.into(), USAGE));
     }
     freezes.retain(|freeze| freeze.acts(now));
-    apply(home, &config, &freezes)
+    store(home, &freezes)?;
+    await_node(&config, &freezes)
 }
 
-/// Writes the file, and reports whether the running node obeys it.
-fn apply(home: &Path, config: &Config, freezes: &[OwnFreeze]) -> Result<ExitCode, Failure> {
+/// Writes the file, and prints what it freezes.
+fn store(home: &Path, freezes: &[OwnFreeze]) -> Result<(), Failure> {
     own_freezes::write(home, freezes).map_err(Failure::config)?;
     for freeze in freezes {
         let until = freeze.until.map_or("quorate-node thaw".into(), |until| until.to_string());
@@ -95,8 +132,12 @@ fn apply(home: &Path, config: &Config, freezes: &[OwnFreeze]) -> Result<ExitCode
     if freezes.is_empty() {
         println!("the administrator freezes nothing here");
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.map_err(Failure::config)?.block_on(probe::await_own_freezes(config, freezes)) {
+    Ok(())
+}
+
+/// Reports whether the running node obeys the file.
+fn await_node(config: &Config, freezes: &[OwnFreeze]) -> Result<ExitCode, Failure> {
+    match block_on(probe::await_own_freezes(config, freezes))? {
         Ok(true) => println!("the running node has confirmed it"),
         Ok(false) => {
             let text = "the running node does not obey the file: stop the node, and check that it \
@@ -111,4 +152,9 @@ fn apply(home: &Path, config: &Config, freezes: &[OwnFreeze]) -> Result<ExitCode
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn block_on<T>(call: impl Future<Output = T>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    Ok(runtime.map_err(Failure::config)?.block_on(call))
 }

@@ -5,6 +5,7 @@ mod caps;
 pub(crate) mod cooling;
 
 mod ended;
+pub(crate) mod founding;
 mod mandates;
 mod next_identity;
 mod refused_veto;

@@ -24,6 +24,9 @@ pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_millis(50);
 /// The time for which a nonce pair or presignature waits for its message. It lets clients draw in
 /// advance, and frees what they leave behind. Clients drop theirs a little earlier.
 pub(crate) const NONCE_LIFETIME: Duration = Duration::from_secs(600);
+/// The largest step of the wall clock that leaves nonces and presignatures valid. A leap second and
+/// the corrections of a time server stay below it.
+pub(crate) const MAX_CLOCK_STEP: Duration = Duration::from_secs(2);
 /// The extra time for which the replay cache keeps a request that it accepted while the clock was
 /// ahead. Waiting for the stated time could occupy the cache for years.
 pub(crate) const FUTURE_REQUEST_RETENTION: Duration = Duration::from_secs(600);

@@ -50,6 +50,8 @@ fn check_effect(args: &Join, invitation: &Invitation) -> Result<(), Failure> {
         ("accept-older-backup", args.accept_older_backup, signer),
         ("abandon", args.abandon.is_some(), signer),
         ("backup-code", !args.backup_code.is_empty(), signer),
+        ("keep", !args.keep.is_empty(), signer),
+        ("drop", !args.drop.is_empty(), signer),
     ];
     match options.into_iter().find(|(_, is_stated, (fits, _))| *is_stated && !fits) {
         Some((option, _, (_, part))) => {

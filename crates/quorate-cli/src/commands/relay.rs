@@ -53,6 +53,13 @@ pub(crate) struct Join {
     /// For an operator in a recovery: sign only if the plan has all of the backup with this code (repeat)
     #[arg(long, value_name = "CODE")]
     pub(crate) backup_code: Vec<String>,
+    /// For an operator in a recovery: reinstate this freeze or rule, which no source has with enough
+    /// signatures (repeat)
+    #[arg(long, value_name = "ORDER")]
+    pub(crate) keep: Vec<String>,
+    /// For an operator in a recovery: do not reinstate this earlier freeze or rule (repeat)
+    #[arg(long, value_name = "ORDER")]
+    pub(crate) drop: Vec<String>,
     /// Do not ask for confirmation; codes are still asked for
     #[arg(long)]
     pub(crate) yes: bool,

@@ -34,8 +34,8 @@ impl LocalCluster {
         Ok(Self::at(dir))
     }
 
-    /// Like [`Self::lay_out`], with a name, and with one coordinator: a command that asks all
-    /// coordinators would wait for a second one that never starts.
+    /// Like [`Self::lay_out`], for the life of one command. It has one coordinator: a command that
+    /// asks all coordinators would wait for a second one that never starts.
     pub(super) fn lay_out_plain(
         dir: &Path,
         name: &str,
@@ -43,7 +43,8 @@ impl LocalCluster {
         threshold: u16,
     ) -> Result<Self, Failure> {
         let local = ClusterInit::local(dir.to_owned(), n, threshold);
-        homes::run(&ClusterInit { name: name.to_owned(), coordinators: Some(1), ..local })?;
+        let name = name.to_owned();
+        homes::run(&ClusterInit { name, coordinators: Some(1), is_scratch: true, ..local })?;
         Ok(Self::at(dir))
     }
 

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     findings::rules::rule_against,
-    snapshot::{Key, Known, Rules, Snapshot},
+    snapshot::{Key, Known, RuleName, Rules, Snapshot},
 };
 use quorate_board::approvals::{self, Approver};
 use quorate_crypto::PublicKey;
@@ -58,7 +58,7 @@ pub fn export(today: &Snapshot) -> Known<String> {
     file.set_if(ends_hybrid, "hybrid", false);
     file.table("clients");
     for (name, key) in &clients {
-        file.set(&name_of(name), quoted(key));
+        file.client(name, key);
     }
     let groups = snapshot.groups.iter().flatten().filter_map(|name| snapshot.group(name));
     groups.for_each(|group| exporter.group(&mut file, group));
@@ -95,8 +95,18 @@ pub(super) fn active_clients(snapshot: &Snapshot) -> BTreeMap<PartyName, PublicK
 impl Exporter<'_> {
     fn rules(&self, file: &mut Toml) {
         let rules = self.rules;
-        file.table("rules").set("refresh_every", span(rules.refresh.unwrap_or(0).into()));
-        file.set("cooling_off", span(rules.waits.own(None) / 1000));
+        file.table("rules");
+        // "off" is a decision, which the file must not take for operators who have made none.
+        for (rule, setting, seconds, usual) in [
+            (RuleName::Refresh, "refresh_every", rules.refresh.unwrap_or(0).into(), "30d"),
+            (RuleName::Wait(None), "cooling_off", rules.waits.own(None) / 1000, "48h"),
+        ] {
+            if seconds > 0 || self.snapshot.decided.contains_key(&rule) {
+                file.set(setting, span(seconds));
+            } else {
+                file.set(&format!("# {setting}"), quoted(usual));
+            }
+        }
         self.rollback(file, None);
         file.set_if(rules.is_hybrid, "hybrid", true);
         if let Some(owner) = &rules.owner {

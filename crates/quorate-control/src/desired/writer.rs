@@ -1,7 +1,8 @@
 //! Writes TOML in the layout of a cluster's file.
 
+use quorate_crypto::PublicKey;
 use quorate_recovery::{Custodian, CustodianCard};
-use quorate_types::armor;
+use quorate_types::{PartyName, armor};
 use std::fmt::Display;
 
 /// The text of a file, table by table.
@@ -9,9 +10,11 @@ use std::fmt::Display;
 pub struct Toml(pub String);
 
 impl Toml {
+    /// Begins a file that states the whole cluster.
     pub fn new(fingerprint: &quorate_types::Fingerprint) -> Self {
         Self(format!(
-            "# `quorate plan` compares this file with the cluster. It has no secret.\ncluster = \"{fingerprint}\"\n"
+            "# `quorate plan` compares this file with the cluster. It has no secret.\ncluster = \"{fingerprint}\"\n\
+             authoritative = true   # `plan --check` also fails on what this file omits\n"
         ))
     }
 
@@ -27,6 +30,10 @@ impl Toml {
 
     pub fn set_if(&mut self, is_stated: bool, name: &str, value: impl Display) -> &mut Self {
         if is_stated { self.set(name, value) } else { self }
+    }
+
+    pub fn client(&mut self, name: &PartyName, key: &PublicKey) {
+        self.set(&name_of(name), quoted(key));
     }
 
     pub fn custodians(&mut self, cards: &[CustodianCard]) {

@@ -6,7 +6,7 @@ use super::{
     Backups,
     calls::{call, collect},
     dealing::{DISPUTED, explain, version_id},
-    papers::View,
+    papers::{SEEDS_SPENT, View},
 };
 use crate::{key::records::Known, nodes::Nodes, timing};
 use quorate_host::sync::lock;
@@ -165,7 +165,11 @@ impl Backups {
         probes: &Probes,
     ) -> Vec<Verdict> {
         let Some(order) = &view.arrangement else {
-            return births.iter().map(|birth| check_probes(birth, probes)).collect();
+            let judge = |birth: &Arc<Known>| match view.spent_coverage() {
+                Some(keys) if keys.includes(&birth.public().key) => Err(SEEDS_SPENT.into()),
+                _ => check_probes(birth, probes),
+            };
+            return births.iter().map(judge).collect();
         };
         let mut covered = births.to_vec();
         covered.retain(|birth| order.coverage.includes(&birth.public().key));

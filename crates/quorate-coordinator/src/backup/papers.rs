@@ -173,6 +173,15 @@ impl View {
         !self.registers.papers.generations().is_empty()
     }
 
+    /// Returns the keys that the newest backup order covers, if a recovery has spent its seeds. No
+    /// arrangement is in force then, and operators have yet to start or stop backups.
+    pub(super) fn spent_coverage(&self) -> Option<&Coverage> {
+        let decree = self.registers.papers.newest_backup()?;
+        let order = decree.backup().filter(|order| order.generation.is_some())?;
+        let is_spent = Pause::from_rosters(&self.cluster, decree) == Some(Pause::Recovery);
+        is_spent.then_some(&order.coverage)
+    }
+
     /// Returns the backup order that nodes obey, which may be one that ends backups.
     pub(super) fn obeyed(&self) -> Option<Hash> {
         let newest = self.registers.papers.newest_backup()?.hash();
@@ -212,6 +221,8 @@ impl Arrangement {
     }
 }
 
+pub(super) const SEEDS_SPENT: &str = "backups are paused since a recovery; `quorate backup start` with \
+                                      new seeds resumes them";
 const NOT_SIGNED: &str = "backups are paused, because too few of today's operators have signed the \
                           backup order; `quorate backup cover` renews the signatures";
 const NOT_OBEYED: &str = "backups are paused, because no node that answers obeys the newest backup \

@@ -170,7 +170,7 @@ impl Tally {
     pub(super) fn figures(&self, view: &View) -> BackupFigures {
         let status = self.report(view, None);
         let mut figures = BackupFigures {
-            is_paused: status.paused,
+            is_paused: status.paused || view.spent_coverage().is_some(),
             complete_at: self.complete_at,
             missing: status.covered - status.backed_up,
             uncovered: status.uncovered,

@@ -176,7 +176,8 @@ fn switch(home: &Path) -> io::Result<()> {
             move_all(home, &old, stays)?;
             println!("Keep {} until all keys are back, and then erase it.", old.display());
         }
-        move_all(&new, home, |name| name == DEALT)?;
+        // Its own file is newer than the freezes that any snapshot has brought.
+        move_all(&new, home, |name| name == DEALT || name == "frozen" && home.join(name).exists())?;
     }
     fs::remove_dir_all(new)
 }

@@ -2,10 +2,10 @@
 //!
 //! Each signature under one pair gives an equation about the share, so a pair must never sign
 //! twice. Pairs are therefore kept only in memory, and are removed before they sign. A pair is
-//! bound to client, key, version and epoch. It expires after ten minutes, with the epoch, and with
-//! the process, whose random id is part of every handle.
+//! bound to client, key, version and epoch. It expires after ten minutes, with the epoch, with a
+//! jump of the wall clock, and with the process, whose random id is part of every handle.
 
-use crate::{clock::Now, sync::lock, timing::NONCE_LIFETIME};
+use crate::{clock::Now, sync::lock};
 use quorate_crypto::{
     PublicKey,
     frost::{KeyShare, NonceCommitments, NoncePair, commit},
@@ -21,7 +21,6 @@ use std::{
         Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 /// Pairs of one client: four requests of a thousand messages under way.
@@ -75,7 +74,7 @@ struct Table {
 
 struct Waiting {
     scope: NonceScope,
-    until: Duration,
+    drawn: Now,
     pair: NoncePair,
 }
 
@@ -100,13 +99,11 @@ impl Nonces {
         let mut table = lock(&self.table);
         // Check again: other requests may have taken the room meanwhile.
         table.has_room(&self.limits, scope, count, now)?;
-        // The steady clock keeps the pairs sorted by expiry, even if the wall clock jumps.
-        let until = now.steady + NONCE_LIFETIME;
         let mut out = Vec::with_capacity(count);
         for (pair, commitments) in drawn {
             let number = table.next;
             table.next += 1;
-            table.pairs.insert(number, Waiting { scope: scope.clone(), until, pair });
+            table.pairs.insert(number, Waiting { scope: scope.clone(), drawn: now, pair });
             out.push((NonceHandle { boot: self.boot, number }, commitments));
         }
         *table.counts.entry(scope.client).or_default() += count;
@@ -223,9 +220,10 @@ impl Table {
 
     /// Drops the pairs that have expired.
     fn expire(&mut self, now: Now) {
-        // Pairs are numbered by age, so the first one that is still valid ends the search.
+        // Pairs are numbered by age, so the first one that is still valid ends the search. That
+        // holds for a jump too, since every draw first comes here.
         while let Some((number, waiting)) = self.pairs.first_key_value() {
-            if waiting.until > now.steady {
+            if !now.outlives_nonce(waiting.drawn) {
                 return;
             }
             let number = *number;
@@ -249,7 +247,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::eavesdropper::Eavesdropper;
+    use crate::{tests::eavesdropper::Eavesdropper, timing::NONCE_LIFETIME};
     use quorate_crypto::{
         IdentityKey, SecretScalar, ShareIndex, Threshold,
         frost::{SigningSet, sign},
@@ -258,7 +256,7 @@ mod tests {
     };
     use quorate_types::{Hash, Millis};
     use rand_core::{TryCryptoRng, TryRng};
-    use std::convert::Infallible;
+    use std::{convert::Infallible, time::Duration};
 
     const LIMITS: NonceLimits = NonceLimits { per_client: 4, total: 6 };
 
@@ -290,7 +288,7 @@ mod tests {
     }
 
     fn at(seconds: u64) -> Now {
-        Now { wall: Millis(0), steady: Duration::from_secs(seconds) }
+        Now { wall: Millis(Millis::DAY + seconds * 1000), steady: Duration::from_secs(seconds) }
     }
 
     fn nonces() -> Nonces {
@@ -428,6 +426,20 @@ mod tests {
             let drawn = draw(&nonces, &scope(1), 1, at(0));
             assert_eq!(got(&nonces, &wrong, &drawn, at(1)), [false]);
             assert_eq!(got(&nonces, &scope(1), &drawn, at(1)), [false]);
+        }
+    }
+
+    #[test]
+    fn pairs_expire_when_the_wall_clock_jumps() {
+        let later = at(1);
+        for (wall, is_valid) in
+            [(later.wall.plus(1000), true), (later.wall.plus(60_000), false), (Millis(0), false)]
+        {
+            let (nonces, now) = (nonces(), Now { wall, ..later });
+            let before = draw(&nonces, &scope(1), 1, at(0));
+            assert_eq!(got(&nonces, &scope(1), &before, now), [is_valid], "{wall}");
+            let after = draw(&nonces, &scope(1), 1, now);
+            assert_eq!(got(&nonces, &scope(1), &after, now), [true]);
         }
     }
 

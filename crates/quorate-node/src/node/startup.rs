@@ -7,10 +7,12 @@ use crate::{
     core::Core,
     log::{tree, unlogged},
     orders::{self, Applied, OrderTables, sweep},
+    postings::founding::take_refresh_rule,
     records,
     requests::refill_replay,
     setup::home,
 };
+use quorate_board::posting;
 use quorate_host::stray;
 use quorate_rpc::Fault;
 use quorate_types::{
@@ -35,9 +37,22 @@ const MAX_ORDER: u64 = 256 * 1024;
 /// The most files that are looked at.
 const MAX_FILES: usize = 10_000;
 
-/// Applies the orders in a directory.
+/// Applies the orders in a directory, and the first refresh rule.
 pub(crate) fn import_orders(core: &Core, dir: &Path) {
-    import(core, order_files(dir));
+    let (mut orders, mut rules) = (Vec::new(), Vec::new());
+    for (path, text) in order_files(dir) {
+        match (armor::decode(Title::ORDER, &text), armor::read(posting::TITLE, &text)) {
+            (Ok(bytes), _) => orders.push((path, bytes)),
+            (_, Ok(rule)) => rules.push((path, rule)),
+            (Err(error), _) => tracing::warn!(path = %path.display(), %error, "not an order file"),
+        }
+    }
+    import(core, orders);
+    for (path, rule) in rules {
+        if let Err(fault) = take_refresh_rule(core, &rule) {
+            tracing::warn!(path = %path.display(), %fault, "an order was not applied");
+        }
+    }
 }
 
 /// Applies the orders in a cluster's bundle; a roster's file has none.
@@ -94,7 +109,7 @@ fn bundled_orders(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     orders.iter().map(|order| (path.to_owned(), order.to_bytes())).collect()
 }
 
-fn order_files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+fn order_files(dir: &Path) -> Vec<(PathBuf, String)> {
     // The directory is optional, so a missing one is no error.
     let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let mut paths: Vec<PathBuf> = entries
@@ -107,15 +122,9 @@ fn order_files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     paths.into_iter().filter_map(read_order_file).collect()
 }
 
-fn read_order_file(path: PathBuf) -> Option<(PathBuf, Vec<u8>)> {
+fn read_order_file(path: PathBuf) -> Option<(PathBuf, String)> {
     let text = home::read_text(&path, MAX_ORDER)
         .inspect_err(|error| tracing::warn!(%error, "an order file is skipped"))
         .ok()?;
-    match armor::decode(Title::ORDER, &text) {
-        Ok(bytes) => Some((path, bytes)),
-        Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "not an order file");
-            None
-        }
-    }
+    Some((path, text))
 }

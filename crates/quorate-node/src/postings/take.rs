@@ -67,7 +67,7 @@ pub(super) fn take(
 }
 
 /// Puts a posting on the board, if its dates, its section's rules and the limits allow that.
-fn put(
+pub(super) fn put(
     core: &Core,
     sheet: &Arc<Sheet>,
     held: Held,

@@ -67,8 +67,7 @@ pub struct DealtDisk {
 
 impl Dealing {
     /// Verifies the recovery in `dir`, that it has the node of `home`, and that it continues the
-    /// rosters of each old home. `warn` gets each file that is damaged, and each freeze of an old home's
-    /// administrator.
+    /// rosters of each old home. `warn` gets each file that is damaged.
     ///
     /// # Errors
     /// [`RecoveryError`].
@@ -103,17 +102,6 @@ impl Dealing {
             }
             let follows = consent.check_follows(&old.cluster);
             follows.map_err(|error| RecoveryError::Refused(old.path.clone(), error))?;
-            for freeze in own_freezes::read(&old.path).iter().filter(|freeze| freeze.acts(now)) {
-                let (target, by, reason) =
-                    (&freeze.target, freeze.by.as_str(), freeze.reason.as_str());
-                warn(format!(
-                    "{by} has frozen {target} in {} ({reason}). The shares are dealt all the same; to \
-                     keep the freeze, copy the file `{}` into {}",
-                    old.path.display(),
-                    own_freezes::FILE,
-                    home.display()
-                ));
-            }
         }
         // The plan may rest on older disks than these, so their own postings count too.
         let mut on_disks = Remains::default();
@@ -162,13 +150,13 @@ impl Dealing {
             let dealt = self.deal_disk(old, now, &disks)?;
             disks.push(dealt);
         }
+        let mut warnings = self.keep_freezes(now)?;
         if let Some(file) = &self.roster_file {
             // These come first: after a crash here, the node has no roster and does not start.
             restrictions::write(&self.home, &self.postings)?;
             let chain = RosterChain(self.consent.cluster().chain().to_vec());
             home::replace(file, chain.to_text().as_bytes(), 0o644)?;
         }
-        let mut warnings = Vec::new();
         if self.expects_disk && self.old.is_empty() {
             warnings.push(
                 "nothing dealt: the plan expects your old disk. Repeat this command with --from \
@@ -186,6 +174,31 @@ impl Dealing {
             }
         }
         Ok(Dealt { disks, warnings })
+    }
+
+    /// Gives the new home the freezes of the old homes' administrator, and returns a line about each.
+    fn keep_freezes(&self, now: Millis) -> Result<Vec<String>, HomeError> {
+        let (mut freezes, mut lines) = (own_freezes::read(&self.home), Vec::new());
+        freezes.retain(|freeze| freeze.acts(now));
+        for freeze in self.old.iter().flat_map(|old| own_freezes::read(&old.path)) {
+            if freeze.acts(now) && freezes.iter().all(|kept| kept.target != freeze.target) {
+                lines.push(format!(
+                    "{} has frozen {} ({}), which goes on at the new node until quorate-node thaw",
+                    freeze.by.as_str(),
+                    freeze.target,
+                    freeze.reason.as_str()
+                ));
+                freezes.push(freeze);
+            }
+        }
+        if !lines.is_empty() {
+            own_freezes::write(&self.home, &freezes).map_err(|error| HomeError::Io {
+                path: self.home.clone(),
+                action: "keep the freezes in",
+                error: std::io::Error::other(error),
+            })?;
+        }
+        Ok(lines)
     }
 
     fn deal_disk(

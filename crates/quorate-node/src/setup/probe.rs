@@ -13,14 +13,14 @@ use quorate_board::{
     renewal::NextIdentity,
 };
 use quorate_rpc::{
-    Channel, Deadline, DialOptions, Dialer, EndpointError, Fault, MAX_CEREMONY_BYTES,
+    Channel, Deadline, DialOptions, Dialer, EndpointError, Fault, FaultKind, MAX_CEREMONY_BYTES,
     MAX_REQUEST_BYTES, TlsError, bounded,
     v1::{
-        BoardRequest, NodeHealth, NodeStatusRequest, board_client::BoardClient,
-        node_client::NodeClient,
+        BoardRequest, GetKeyRequest, KeyStateRequest, NodeHealth, NodeStatusRequest,
+        board_client::BoardClient, node_client::NodeClient,
     },
 };
-use quorate_types::{Format, Hash};
+use quorate_types::{Format, Hash, KeyName, Order, SignedOrder};
 use std::net::{Ipv4Addr, SocketAddr};
 use thiserror::Error;
 
@@ -51,6 +51,31 @@ pub async fn status(config: &Config) -> Result<NodeHealth, ProbeError> {
     let request = Deadline::after(PROBE_TIMEOUT).request(NodeStatusRequest {})?;
     let answer = node.status(request).await.map_err(Fault::from)?;
     Ok(answer.into_inner())
+}
+
+/// Returns the key that has this name or alias at the running node; `None` if the node knows none.
+/// Not a stable interface.
+///
+/// # Errors
+/// [`ProbeError`].
+#[doc(hidden)]
+pub async fn resolve_key(config: &Config, name: &KeyName) -> Result<Option<KeyName>, ProbeError> {
+    let mut node = bounded!(NodeClient::new(dial(config)?), MAX_CEREMONY_BYTES);
+    let deadline = Deadline::after(PROBE_TIMEOUT);
+    let request = deadline.request(KeyStateRequest { name: name.to_string() })?;
+    let state = node.key_state(request).await.map_err(Fault::from)?.into_inner();
+    // An alias is part of a key's state. The connection proves the node, which has verified the order.
+    if let Some(signed) = state.orders.first() {
+        let order = SignedOrder::from_bytes(signed).and_then(|s| Order::from_bytes(&s.0.body));
+        let order = order.map_err(|error| Fault::invalid(error.to_string()))?;
+        return Ok(order.action.key().cloned());
+    }
+    let newest = GetKeyRequest { name: name.to_string(), ..GetKeyRequest::default() };
+    match node.get_key(deadline.request(newest)?).await.map_err(Fault::from) {
+        Ok(_) => Ok(Some(name.clone())),
+        Err(fault) if fault.kind == FaultKind::NotFound => Ok(None),
+        Err(fault) => Err(fault.into()),
+    }
 }
 
 /// Waits briefly until the running node obeys exactly these freezes of its administrator, and returns

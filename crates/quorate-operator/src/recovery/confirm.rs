@@ -43,6 +43,9 @@ pub struct ConfirmOptions {
     pub finish: bool,
     /// Freezes and rules that this operator does not give again, each by 8 or more digits of its hash.
     pub dropped: Vec<String>,
+    /// The partly signed freezes and rules that this operator gives again, named likewise. Each of
+    /// them must be kept or dropped.
+    pub kept: Vec<String>,
     /// Also enable the keys whose access or state the sources do not prove.
     pub accept_doubts: bool,
 }
@@ -204,8 +207,8 @@ impl Review {
         let late_postings: Vec<Lasting> = found.all().filter(|p| !postings.contains(p)).collect();
         let (frames, lifted) =
             ([&postings[..], &late_postings], release::lifted(operator, recovery).await?);
-        let (cluster, dropped) = (operator.cluster(), &options.dropped);
-        let restrictions = Restrictions::new(&cluster, recovery, frames, reach, &lifted, dropped)?;
+        let cluster = operator.cluster();
+        let restrictions = Restrictions::new(&cluster, recovery, frames, reach, &lifted, options)?;
         file.append(found.clone());
         let unexpired = Unexpired::new(recovery, &file);
         let late = LateFinds::new(&operator.cluster(), recovery, &found);
@@ -273,7 +276,7 @@ impl Review {
     /// signature are submitted and proven. The same signers refresh the RSA keys.
     ///
     /// # Errors
-    /// [`RecoveryError::File`], [`RecoveryError::Call`].
+    /// [`RecoveryError::Undecided`], [`RecoveryError::File`], [`RecoveryError::Call`].
     pub async fn confirm(
         &self,
         operator: &Operator,
@@ -281,6 +284,7 @@ impl Review {
         recovery: &Recovery,
         mut progress: impl FnMut(Step, BatchProgress) + Send,
     ) -> Result<Confirmed, RecoveryError> {
+        self.restrictions.check_decided()?;
         let mut unrenewed = self.unexpired.post(operator, recovery).await?;
         unrenewed.extend(self.restrictions.renew(operator, recovery).await?);
         let thaw = match &self.restrictions.to_lift[..] {

@@ -2,7 +2,7 @@
 
 use quorate_recovery::PlanError;
 use quorate_sdk::{Error, FileError};
-use quorate_types::{Millis, PartyName};
+use quorate_types::{Hash, Millis, PartyName};
 use std::path::PathBuf;
 use thiserror::Error;
 
@@ -72,6 +72,10 @@ pub enum RecoveryError {
     /// Nodes lack an order without which keys must not come back.
     #[error("{0}")]
     Refused(String),
+    /// No source has these freezes and rules with enough signatures, and the operator has neither
+    /// kept nor dropped them.
+    #[error("it is unknown whether these restrictions were in force: {}", .0.iter().map(|hash| hash.short()).collect::<Vec<_>>().join(", "))]
+    Undecided(Vec<Hash>),
     /// The nodes have not signed what a confirmation rests on.
     #[error("{0}")]
     Unproven(String),

@@ -3,6 +3,7 @@
 
 pub(crate) mod bundle;
 mod cards;
+pub(crate) mod first_file;
 pub(crate) mod homes;
 pub mod layout;
 
@@ -70,9 +71,13 @@ pub(crate) struct ClusterInit {
     /// cluster.bundle)
     #[arg(long, value_name = "FILE")]
     pub(crate) roster_out: Option<PathBuf>,
-    /// Also write the first orders into this directory, for the nodes
+    /// Also write the first orders into this directory, for the nodes. They add the client, and
+    /// refresh all shares every 30 days
     #[arg(long, value_name = "DIR", conflicts_with = "cards")]
     pub(crate) orders_out: Option<PathBuf>,
+    /// Whether the cluster ends with its command, and so needs no refresh rule.
+    #[arg(skip)]
+    pub(crate) is_scratch: bool,
 }
 
 impl ClusterInit {
@@ -94,6 +99,7 @@ impl ClusterInit {
             client_name: "client".into(),
             roster_out: None,
             orders_out: None,
+            is_scratch: false,
         }
     }
 }

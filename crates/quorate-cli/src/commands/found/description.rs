@@ -2,7 +2,7 @@
 
 mod check;
 
-use crate::error::Failure;
+use crate::{commands::cluster::init::first_file, error::Failure};
 use quorate_client::{backup::CustodianCard, founding::with_settings};
 use quorate_control::desired::{Source, Toml, Word, list, quoted};
 use quorate_crypto::{
@@ -241,7 +241,6 @@ impl Description {
         custodians: &[CustodianCard],
     ) -> String {
         let mut file = Toml::new(fingerprint);
-        file.set("authoritative", "true   # `plan --check` also fails on what this file omits");
         file.table("defaults")
             .set("threshold", self.threshold)
             .set("allow_absent", self.allow_absent);
@@ -251,11 +250,7 @@ impl Description {
             "nodes",
             list(&self.committee),
         );
-        file.table("rules").set("refresh_every", "\"30d\"").set("cooling_off", "\"48h\"");
-        file.set(
-            "# quick_rollback",
-            "\"15min\"   # all operators together can then undo a mistaken restriction that soon",
-        );
+        first_file::add_rules(&mut file);
         match self.own_nodes.is_empty() {
             true => file.set(
                 "# own_nodes",

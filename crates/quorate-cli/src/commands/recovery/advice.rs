@@ -39,6 +39,11 @@ impl From<RecoveryError> for Failure {
                  prepare` or `join` has printed, and give them with --node-codes. If a code still \
                  differs, the plan names a node that is not theirs, or lacks a part of their offer",
             ),
+            RecoveryError::Undecided(_) => (
+                code::USAGE,
+                "Nothing is signed. Ask the other operators, and repeat this command with --keep ID \
+                 or --drop ID for each",
+            ),
             RecoveryError::IncompleteBackup(_) => (
                 code::VERIFICATION,
                 "Nothing is signed. Add another copy to the sources. If there is none, remove \

@@ -45,6 +45,10 @@ pub(crate) struct RecoveryConfirm {
     /// Do not reinstate this earlier freeze or rule, named by the digits of its order (repeat)
     #[arg(long, value_name = "ORDER")]
     drop: Vec<String>,
+    /// Reinstate this freeze or rule, which no source has with enough signatures (repeat). Each such
+    /// one must be kept or dropped
+    #[arg(long, value_name = "ORDER")]
+    keep: Vec<String>,
     /// Also enable the keys whose access the sources do not prove, as in files of an earlier release
     #[arg(long)]
     accept_doubts: bool,
@@ -62,6 +66,10 @@ pub(crate) struct RecoveryConfirm {
 impl RecoveryConfirm {
     pub(super) fn new(dir: &std::path::Path, yes: bool, is_repeated: bool) -> Self {
         Self { dir: dir.into(), yes, is_repeated, ..Self::default() }
+    }
+
+    pub(super) fn choosing(self, keep: &[String], drop: &[String]) -> Self {
+        Self { keep: keep.into(), drop: drop.into(), ..self }
     }
 }
 
@@ -85,7 +93,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     let mut options = ConfirmOptions::default();
     (options.except, options.finish) = (args.except.clone(), args.finish);
     options.accept_doubts = args.accept_doubts;
-    options.dropped.clone_from(&args.drop);
+    (options.kept, options.dropped) = (args.keep.clone(), args.drop.clone());
     let review = Review::new(&operator, &folder, &recovery, sources, &options, step_line()).await?;
     let signs =
         !review.keys.is_empty() || !review.returned.is_empty() || review.restrictions.are_open();
@@ -96,6 +104,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
             [restriction_lines(&review, &operator.cluster(), before), review_lines(&review)];
         tell(lines.concat().join("\n"));
     }
+    review.restrictions.check_decided()?;
     let question =
         format!("Enable {} with this access? [y/N] ", count(review.keys.len(), "key", "keys"));
     if !args.yes && signs && !confirmed(&question)? {
@@ -104,10 +113,12 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     let result = review.confirm(&operator, &folder, &recovery, step_line()).await?;
     let direct = if cx.direct { " --direct" } else { "" };
     let except: String = args.except.iter().map(|key| format!(" --except {key}")).collect();
-    let dropped: String = args.drop.iter().map(|order| format!(" --drop {order}")).collect();
+    let kept = args.keep.iter().map(|order| format!(" --keep {order}"));
+    let chosen: String =
+        kept.chain(args.drop.iter().map(|order| format!(" --drop {order}"))).collect();
     let doubts = if args.accept_doubts { " --accept-doubts" } else { "" };
     let again =
-        format!("  quorate{direct} recovery confirm {}{except}{dropped}{doubts}", word(&args.dir));
+        format!("  quorate{direct} recovery confirm {}{except}{chosen}{doubts}", word(&args.dir));
     if !(result.is_in_effect() && review.is_complete()) {
         effect::note(code::PENDING, "the confirmation is not wholly in effect yet");
     }
@@ -335,15 +346,15 @@ fn afterwards(missing: &BTreeSet<&KeyName>, reserved: usize) -> String {
 
 const RENEWED: &str = "in force before, and signed again now (--drop takes these IDs, and leaves one \
     out; afterwards each has a new ID, which `quorate order list` shows)";
-const PARTLY_SIGNED: &str = "WARNING: no source has these with enough signatures, but other operators \
-    may have completed them. They are signed again now (--drop takes the IDs of those that were never \
-    in force, or have ended)";
+const PARTLY_SIGNED: &str = "PARTLY SIGNED: no source has these with enough signatures, but other operators \
+    may have completed them (--keep signs one again; --drop takes the IDs of those that were never in \
+    force, or have ended)";
 const REPEAT: &str = "Repeat any missing withdrawal BEFORE you confirm: quorate client revoke, \
     quorate key ungrant, quorate group remove, and quorate freeze";
 const AFTERWARDS: &str = "Next, the operators:\n  \
     quorate apply: gives the schedules and mandates of the cluster's file again\n  \
     quorate share refresh --all\n  \
-    quorate backup start: with new seeds";
+    quorate backup start: with new seeds; a paused backup prevents new keys";
 const KEEP: &str = "KEEP every old disk, snapshot, backup and seed";
 const ERASE: &str = "Check that no key is missing. Then the custodians destroy the old seeds, and each \
     administrator erases the old disks and snapshots, once their evidence is saved: they still hold \

@@ -53,6 +53,12 @@ pub(crate) struct RecoveryLead {
     /// If no coordinator is left: invite a new one, which is also the relay
     #[arg(long, value_name = "NAME=HOST:PORT", value_parser = new_coordinator)]
     new_coordinator: Option<Guest>,
+    /// Reinstate this freeze or rule, which no source has with enough signatures (repeat)
+    #[arg(long, value_name = "ORDER")]
+    keep: Vec<String>,
+    /// Do not reinstate this earlier freeze or rule (repeat)
+    #[arg(long, value_name = "ORDER")]
+    drop: Vec<String>,
     /// Make new invitations, in place of those of an earlier run
     #[arg(long)]
     anew: bool,
@@ -121,7 +127,9 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
     }
     await_new_coordinator(&meeting, &identity).await?;
     Box::pin(run_on_new_nodes(cx, &dir, &cluster, &mut meeting.room)).await?;
-    let mut report = confirm(cx, RecoveryConfirm::new(&dir, args.yes, false)).await?;
+    let mut report =
+        confirm(cx, RecoveryConfirm::new(&dir, args.yes, false).choosing(&args.keep, &args.drop))
+            .await?;
     send_own(&mut meeting.room, &dir, &me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
     flush(&mut meeting.room).await?;
     meeting.room.send(CONFIRM, []);
@@ -136,8 +144,12 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
         })
         .await?;
         // With all signatures in one folder, this run shows whether the keys serve.
-        report =
-            Box::pin(confirm::run(cx, &RecoveryConfirm::new(&dir, args.yes, true))).await?.report();
+        report = Box::pin(confirm::run(
+            cx,
+            &RecoveryConfirm::new(&dir, args.yes, true).choosing(&args.keep, &args.drop),
+        ))
+        .await?
+        .report();
     }
     meeting.end()?;
     Ok(report)
@@ -422,7 +434,9 @@ pub(crate) async fn sign(
         is_plan(topic) || topic.starts_with("file/confirm/") || topic.starts_with("file/refresh/")
     })
     .await?;
-    let mut report = confirm(cx, RecoveryConfirm::new(&dir, args.yes, false)).await?;
+    let mut report =
+        confirm(cx, RecoveryConfirm::new(&dir, args.yes, false).choosing(&args.keep, &args.drop))
+            .await?;
     report.text = without_advice(&report);
     send_own(room, &dir, me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
     flush(room).await?;

@@ -48,7 +48,7 @@ pub(crate) struct Exchange {
     /// The peers without a pair at the beginning.
     unpaired: Vec<NodeIndex>,
     pauses: Arc<Pauses>,
-    begun: Duration,
+    begun: Now,
     state: Mutex<State>,
 }
 
@@ -101,9 +101,9 @@ impl Exchange {
         tasks: &[Task],
     ) -> Result<Self, AttemptError> {
         let members = &job.signers.members;
-        let (node, begun) = (keys.local.index(), keys.local.now().steady);
+        let (node, begun) = (keys.local.index(), keys.local.now());
         let pauses = Arc::clone(&keys.pairing.pauses);
-        let stage = match check_pauses(&pauses, members, begun) {
+        let stage = match check_pauses(&pauses, members, begun.steady) {
             Ok(()) => Stage::Collecting(Round::first(keys, request, members, signer, tasks)?),
             Err(status) => Stage::Ended(Err(status)),
         };
@@ -120,7 +120,7 @@ impl Exchange {
             peers,
             pauses,
             begun,
-            state: Mutex::new(State { stage, touched: begun }),
+            state: Mutex::new(State { stage, touched: begun.steady }),
         })
     }
 
@@ -135,6 +135,10 @@ impl Exchange {
 
     /// Accepts letters of the current round. Returns whether [`Self::compute`] is now due.
     pub(crate) fn deliver(&self, delivery: AdvanceRequest, now: Now) -> bool {
+        // A resumed memory image must not answer other letters with the same secrets.
+        if now.has_jumped_since(self.begun) {
+            self.abort();
+        }
         let mut state = lock(&self.state);
         state.touched = now.steady;
         // Deliveries outside the collection of their round are ignored, so repeats are harmless.
@@ -268,7 +272,8 @@ impl Exchange {
 
     pub(super) fn is_expired(&self, now: Now) -> bool {
         let idle = lock(&self.state).touched + EXCHANGE_IDLE;
-        now.steady >= idle.min(self.begun + EXCHANGE_LIFETIME)
+        now.steady >= idle.min(self.begun.steady + EXCHANGE_LIFETIME)
+            || now.has_jumped_since(self.begun)
     }
 }
 

@@ -1,10 +1,10 @@
 //! The unused presignatures of all clients. The only way to reach one removes it.
 
 use super::tables::{Scope, SignerSet};
-use crate::{clock::Now, timing::NONCE_LIFETIME};
+use crate::clock::Now;
 use quorate_crypto::{PublicKey, ecdsa::Presignature};
 use quorate_types::ecdsa::{MAX_PRESIGNATURES, PresignatureHandle};
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc};
 
 /// The most unused presignatures of all clients, about 20 MB.
 const MAX_TOTAL: usize = 65_536;
@@ -16,8 +16,7 @@ pub(super) struct Presignatures<P = Presignature>(
 
 struct Entry<P> {
     signers: Arc<SignerSet>,
-    /// The end by the steady clock.
-    expires: Duration,
+    drawn: Now,
     secret: P,
 }
 
@@ -46,8 +45,7 @@ impl<P> Presignatures<P> {
         secret: P,
         now: Now,
     ) {
-        let expires = now.steady + NONCE_LIFETIME;
-        let entry = Entry { signers: Arc::clone(signers), expires, secret };
+        let entry = Entry { signers: Arc::clone(signers), drawn: now, secret };
         self.0.entry(client).or_default().insert(handle, entry);
     }
 
@@ -61,11 +59,11 @@ impl<P> Presignatures<P> {
     ) -> Option<P> {
         let entry = self.0.get_mut(client)?.remove(handle)?;
         // The grant was checked for the request's key, so one of another key must not sign.
-        (*entry.signers == *signers && now.steady < entry.expires).then_some(entry.secret)
+        (*entry.signers == *signers && !now.outlives_nonce(entry.drawn)).then_some(entry.secret)
     }
 
     pub(super) fn expire(&mut self, now: Now) {
-        self.retain(|entry| now.steady < entry.expires);
+        self.retain(|entry| !now.outlives_nonce(entry.drawn));
     }
 
     pub(super) fn void(&mut self, scope: &Scope) {
@@ -84,8 +82,10 @@ impl<P> Presignatures<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::timing::NONCE_LIFETIME;
     use quorate_crypto::IdentityKey;
     use quorate_types::{EpochName, Hash, KeyVersion, Millis};
+    use std::time::Duration;
 
     fn signers(key: &str, number: u64) -> Arc<SignerSet> {
         let epoch = EpochName { number, bundle: Hash::default() };
@@ -108,6 +108,19 @@ mod tests {
     }
 
     #[test]
+    fn presignature_expires_when_the_wall_clock_jumps() {
+        let (client, signers) = (IdentityKey::from_seed(&[1; 32]).public(), signers("ca", 1));
+        let handle = PresignatureHandle([1; 32]);
+        let now = Now { wall: Millis(60_000), steady: Duration::ZERO };
+        for (wall, expected) in [(61_000, Some(())), (120_000, None), (0, None)] {
+            let mut table = Presignatures::default();
+            table.insert(client, &signers, handle, (), now);
+            let resumed = Now { wall: Millis(wall), ..now };
+            assert_eq!(table.take(&client, &signers, &handle, resumed), expected, "{wall}");
+        }
+    }
+
+    #[test]
     fn presignatures_are_limited_for_each_and_all() {
         let signers = signers("ca", 1);
         let now = Now { wall: Millis(0), steady: Duration::ZERO };
@@ -124,7 +137,7 @@ mod tests {
         }
         let newcomer = IdentityKey::from_seed(&[99; 32]).public();
         assert!(!table.has_room(&newcomer, 1));
-        table.expire(Now { steady: NONCE_LIFETIME, ..now });
+        table.expire(Now { wall: Millis(600_000), steady: NONCE_LIFETIME });
         assert!(table.has_room(&newcomer, 1) && table.0.is_empty());
     }
 }

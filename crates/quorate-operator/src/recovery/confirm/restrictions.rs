@@ -1,5 +1,6 @@
 //! Gives the freezes and rules of the old cluster to the board of the new one.
 
+use super::ConfirmOptions;
 use crate::{
     operator::Operator,
     recovery::{
@@ -42,6 +43,8 @@ pub struct Restrictions {
     /// Those of [`Self::renewed`] of which a home has a copy with too few signatures, and no source
     /// more. Other operators may have completed them.
     pub partly_signed: Vec<Arc<VerifiedPosting>>,
+    /// Those of [`Self::partly_signed`] that the operator has not kept by name.
+    undecided: Vec<Hash>,
     /// What the thaw has to name that ends this confirmation; empty if it needs none.
     pub(super) to_lift: Vec<Hash>,
 }
@@ -53,16 +56,27 @@ impl Restrictions {
         !self.to_lift.is_empty()
     }
 
+    /// Refuses to enact by default what one operator may only have proposed. To leave it out by default
+    /// could end a restriction that was in force.
+    ///
+    /// # Errors
+    /// [`RecoveryError::Undecided`].
+    pub fn check_decided(&self) -> Result<(), RecoveryError> {
+        if self.undecided.is_empty() {
+            return Ok(());
+        }
+        Err(RecoveryError::Undecided(self.undecided.clone()))
+    }
+
     /// Sorts what was in force, by the frames of the plan and of later finds, and what may have been
-    /// after their `reach`. `lifted` has what thaws on the new board name, and `dropped` the first
-    /// digits of hashes.
+    /// after their `reach`. `lifted` has what thaws on the new board name.
     pub(super) fn new(
         cluster: &Cluster,
         recovery: &Recovery,
         [planned, late]: [&[Lasting]; 2],
         reach: Millis,
         lifted: &BTreeSet<Hash>,
-        dropped: &[String],
+        ConfirmOptions { dropped, kept, .. }: &ConfirmOptions,
     ) -> Result<Self, RecoveryError> {
         let names = |digits: &String, posting: &VerifiedPosting| {
             digits.len() >= MIN_DIGITS && posting.hash().to_string().starts_with(digits.as_str())
@@ -100,6 +114,9 @@ impl Restrictions {
             }
         }
         sorted.partly_signed.retain(|posting| sorted.renewed.contains(posting));
+        let is_kept = |posting: &VerifiedPosting| kept.iter().any(|digits| names(digits, posting));
+        let undecided = sorted.partly_signed.iter().filter(|posting| !is_kept(posting));
+        sorted.undecided = undecided.map(|posting| posting.hash()).collect();
         // Operators must not have to lift both the old freeze and the one that takes its place.
         let lone = sorted.partly_signed.iter().filter(|p| matches!(p.notice(), Notice::Freeze(_)));
         sorted.to_lift.extend(lone.map(|posting| posting.hash()));
@@ -108,6 +125,15 @@ impl Restrictions {
         };
         if let Some(digits) = dropped.iter().find(is_unknown) {
             let text = format!("the sources have no restriction {digits:?} to drop");
+            return Err(quorate_sdk::Error::Invalid(text).into());
+        }
+        if let Some(digits) = kept.iter().find(is_unknown) {
+            let text = format!("the sources have no restriction {digits:?} to keep");
+            return Err(quorate_sdk::Error::Invalid(text).into());
+        }
+        if let Some(both) = sorted.dropped.iter().find(|posting| is_kept(posting)) {
+            let text =
+                format!("restriction {} cannot be both kept and dropped", both.hash().short());
             return Err(quorate_sdk::Error::Invalid(text).into());
         }
         Ok(sorted)

@@ -4,6 +4,7 @@
 use super::{
     ClusterInit,
     cards::Cards,
+    first_file,
     homes::{self, Founding},
 };
 use crate::{
@@ -42,7 +43,7 @@ use std::path::{Path, PathBuf};
 /// A folder with this file is a home.
 pub(crate) const CONFIG: &str = "quorate.toml";
 
-/// Creates and signs the bundle, and completes this operator's home.
+/// Creates and signs the bundle, completes this operator's home, and writes the cluster's file.
 ///
 /// # Errors
 /// Fails if cards do not fit together, and when the home has a cluster already.
@@ -76,7 +77,11 @@ pub(crate) fn init(cx: &Context, args: &ClusterInit) -> Result<NewBundle, Failur
     let bundle = ClusterBundle { rosters: RosterChain(cluster.chain().to_vec()), orders };
     text_file::write(&file, &bundle.to_text())?;
     complete(&dir, &cluster, Some(args.threshold))?;
-    Ok(NewBundle { summary: content(&bundle, &cluster)?, cluster, file })
+    // The bundle may have gone to a device.
+    let beside = file.parent().filter(|_| file.is_file() && !file.is_symlink()).unwrap_or(&dir);
+    let clients = cards.clients.iter().map(|client| (&client.name, client.key));
+    let first_file = first_file::write(beside, cluster.fingerprint(), args.threshold, clients)?;
+    Ok(NewBundle { summary: content(&bundle, &cluster)?, cluster, file, first_file })
 }
 
 /// Adds this operator's signatures to a bundle, and completes the operator's home.
@@ -239,6 +244,8 @@ fn next(cluster: &Cluster, file: &Path) -> String {
 pub(crate) struct NewBundle {
     cluster: Cluster,
     file: PathBuf,
+    /// The cluster's first `cluster.toml`.
+    first_file: PathBuf,
     /// What the operator has signed.
     summary: Vec<String>,
 }
@@ -246,13 +253,17 @@ pub(crate) struct NewBundle {
 impl Render for NewBundle {
     fn text(&self) -> String {
         let next = next(&self.cluster, &self.file);
-        format!("{}\nwritten to {}\n{next}", self.summary.join("\n"), self.file.display())
+        let (summary, later) = (self.summary.join("\n"), first_file::next_step(&self.first_file));
+        format!("{summary}\nwritten to {}\n{next}\n{later}", self.file.display())
     }
 
     fn json(&self) -> Value {
         let (signed, needed) = signatures(&self.cluster);
         let file = self.file.display().to_string();
-        let bundle = json!({ "bundle": file, "signatures": signed, "needed": needed });
+        let bundle = json!({
+            "bundle": file, "signatures": signed, "needed": needed,
+            "file": self.first_file.display().to_string(),
+        });
         joined([homes::json(&self.cluster), bundle])
     }
 }
