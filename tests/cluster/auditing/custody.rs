@@ -95,6 +95,25 @@ fn concentrated_key_gets_a_statement_that_says_so() {
 
 #[test]
 #[ignore = "ci"]
+fn concentrated_nodes_fail_the_statement() {
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    // Both newcomers are at one provider.
+    for index in [4, 5] {
+        let card = cluster.new_node(index, "");
+        ok(&operator(&cluster, &format!("cluster add --node-file {}", card.display())));
+    }
+    for index in [4, 5] {
+        cluster.give_roster(&format!("node-{index}"));
+        cluster.start_node(index);
+    }
+    cluster.wait_until_serving();
+    let shape = "--committee 1,4,5 --threshold 2 --danger-concentrated --acknowledge-fragile";
+    ok(&operator(&cluster, &format!("key create k --purpose wrap --client client {shape}")));
+    assert_eq!(verdicts(&statement(&cluster, "k", 1).0)[0], "concentrated");
+}
+
+#[test]
+#[ignore = "ci"]
 fn mandate_holder_counts_without_a_grant() {
     let cluster = Cluster::of(3).threshold(2).start();
     cluster.key("demo");

@@ -41,8 +41,8 @@ pub struct WhoOwns {
     #[arg(required_unless_present = "verify")]
     pub key: Option<String>,
     /// Also write a signed custody statement: an HTML page that contains its own evidence. Exit
-    /// with 1 afterwards if the key's nodes are spread, but one provider or jurisdiction alone could
-    /// use it through administrators, operators or custodians
+    /// with 1 afterwards if one provider or jurisdiction alone could use the key through its nodes,
+    /// administrators, operators or custodians
     #[arg(long, value_name = "FILE", conflicts_with = "verify")]
     pub statement: Option<PathBuf>,
     /// A TOML file that declares who could compel administrators, operators and clients (default:
@@ -96,7 +96,7 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
     if let Some(file) = &args.statement {
         let stated = Stated { notes: owners.unlogged_lines(), ..stated.clone() };
         let written = write_statement(client, &custody, stated, &history, file)?;
-        ends = ways_in(&written).is_some_and(|ways| ways.bypasses_spread_nodes()).then(|| {
+        ends = ways_in(&written).is_some_and(|ways| ways.is_concentrated()).then(|| {
             Failure::new(format!(
                 "the statement is written, and says that one provider or jurisdiction alone could \
                  use {}",

@@ -145,13 +145,11 @@ impl Ways {
         }
     }
 
-    /// Returns whether one provider or jurisdiction is known to reach a key whose nodes are spread.
+    /// Returns whether one provider or jurisdiction alone is known to reach the key.
     ///
-    /// A granted client does not count, since using the key alone is what its grant is for. Nor do
-    /// concentrated nodes: the key's order waives that rule, and scripts rely on the exit code 0.
-    pub(crate) fn bypasses_spread_nodes(&self) -> bool {
-        let is_concentrated = |way: &Way| way.verdict() == Verdict::Concentrated;
-        !is_concentrated(self.way(Kind::Nodes)) && self.shared().iter().any(is_concentrated)
+    /// A granted client does not count, since using the key alone is what its grant is for.
+    pub(crate) fn is_concentrated(&self) -> bool {
+        self.shared().iter().any(|way| way.verdict() == Verdict::Concentrated)
     }
 
     /// Returns the ways that are meant to need several parties.

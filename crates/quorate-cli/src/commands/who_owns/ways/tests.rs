@@ -304,16 +304,16 @@ fn machine_and_login_add_up() {
         "It takes more than one provider or jurisdiction to use it through its nodes.",
     ];
     assert_eq!(scene.ways().headline("k"), expected);
-    assert!(scene.ways().bypasses_spread_nodes() && !small().ways().bypasses_spread_nodes());
+    assert!(scene.ways().is_concentrated() && !small().ways().is_concentrated());
 }
 
 #[test]
-fn concentrated_nodes_fail_no_statement() {
+fn concentrated_nodes_fail_a_statement() {
     let nodes = Vec::from_iter((1..=3).map(|index| node_entry(index, "Alpha", "DE")));
     let committees = vec![committee(&nodes, 2)];
     let ways = Scene { cluster: Genesis::of(nodes).cluster(), committees, ..small() }.ways();
     assert!(ways.way(Kind::Nodes).verdict() == Verdict::Concentrated);
-    assert!(!ways.bypasses_spread_nodes());
+    assert!(ways.is_concentrated());
 }
 
 #[test]
