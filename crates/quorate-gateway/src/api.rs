@@ -53,6 +53,10 @@ pub(crate) struct Settings {
     /// Require `Authorization: Bearer TOKEN` with a token from this file, one a line: TOKEN, or NAME TOKEN
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Serve every process of the machine on a loopback port, without a token, as in a sidecar
+    #[arg(long)]
+    #[serde(default)]
+    allow_anonymous: bool,
     /// Let the callers in --key-manager create and manage keys under this prefix of the client's mandate
     #[arg(long, value_name = "PREFIX")]
     key_prefix: Option<String>,
@@ -66,8 +70,14 @@ pub(crate) struct Settings {
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
     let managers = Managers::new(settings.key_prefix, &settings.key_manager)?;
     let guard = Arc::new(Guard::new(door.clone(), settings.token_file.as_deref(), managers)?);
-    // Without tokens, `bind` refuses an address beyond loopback unless clients need certificates.
-    let access = if settings.token_file.is_some() { Access::Credentials } else { Access::Local };
+    let access = match (&settings.token_file, settings.allow_anonymous) {
+        (Some(_), true) => {
+            return Err(StartError::config("give either --token-file or --allow-anonymous"));
+        }
+        (Some(_), false) => Access::Credentials,
+        (None, true) => Access::Anonymous,
+        (None, false) => Access::Local,
+    };
     let listener = settings.listen.bind(access)?;
     let watched = Arc::clone(&guard);
     door.watch_files("credentials", move || watched.reload_fails());

@@ -56,8 +56,8 @@ pub(crate) struct Settings {
     #[command(flatten)]
     #[serde(flatten)]
     naming: Naming,
-    /// A credential that may create and change keys; repeat for several [default: all]
-    #[arg(long, value_name = "NAME")]
+    /// A credential that may create and change keys, or gateway=aws-kms for all; repeatable
+    #[arg(long, value_name = "NAME", requires = "key_prefix")]
     #[serde(default)]
     key_manager: Vec<String>,
 }
@@ -68,6 +68,12 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
         Authenticator::open(&door, "kms", &settings.credentials_file, &settings.repeats)?;
     let directory = Arc::new(Directory::new(settings.naming, door.backend().clone())?);
     if directory.key_prefix().is_some() {
+        if settings.key_manager.is_empty() {
+            return Err(StartError::config(
+                "--key-prefix needs --key-manager, which names the callers who may create and delete \
+                 keys: a credential's name, or gateway=aws-kms for all",
+            ));
+        }
         door.spawn(rotation::run_schedules(door.clone(), Arc::clone(&directory)));
     }
     let managers = settings.key_manager;
@@ -119,7 +125,7 @@ impl Service {
         if self.directory.key_prefix().is_none() {
             return Err(call.operation.needs_mandate());
         }
-        if !self.managers.is_empty() && !self.managers.contains(&call.credential) {
+        if !self.managers.iter().any(|name| *name == call.credential || name == ALL_CALLERS) {
             let text = format!("credential {} is no --key-manager of the gateway", call.credential);
             return Err(KmsError::new(FailureKind::Denied, text));
         }
@@ -140,5 +146,7 @@ impl Service {
     }
 }
 
+/// The value of `--key-manager` that names every credential.
+const ALL_CALLERS: &str = "gateway=aws-kms";
 /// The changes in progress. They outlive their connections, so only this bounds them in an outage.
 static CHANGES: Semaphore = Semaphore::const_new(64);

@@ -78,7 +78,10 @@ impl Config {
             table.into_iter().partition(|(_, value)| value.is_table());
         let names = DoorSettings::NAMES.join(", ");
         let mut doors = Vec::new();
-        for (name, section) in sections {
+        for (name, mut section) in sections {
+            if let Some(section) = section.as_table_mut() {
+                check_section(&name, section).map_err(|error| format!("[{name}]: {error}"))?;
+            }
             let door = DoorSettings::from_section(&name, section)
                 .ok_or_else(|| format!("[{name}] is not a door; the doors are {names}"))?;
             doors.push(door.map_err(|error| format!("[{name}]: {}", explain(error)))?);
@@ -103,6 +106,24 @@ impl Shared {
             log_filter: self.log_filter.or(fallback.log_filter),
         }
     }
+}
+
+/// Refuses what would give more access than it states, and drops what a stored file need not state.
+fn check_section(door: &str, section: &mut toml::Table) -> Result<(), String> {
+    // Whoever removes the last entry means none, but without the setting these admit more.
+    let is_empty =
+        |name: &&str| section.get(*name).and_then(toml::Value::as_array).is_some_and(Vec::is_empty);
+    if let Some(name) = ["tls_client_name", "key", "origin"].into_iter().find(is_empty) {
+        return Err(format!("{name} is an empty list: give it an entry, or remove the setting"));
+    }
+    if door == "transit"
+        && section.remove("strict_tokens").is_some_and(|value| value.as_bool() != Some(true))
+    {
+        return Err("a token with the policy default never uses keys: remove strict_tokens, and \
+                    create working tokens without `policies`"
+            .into());
+    }
+    Ok(())
 }
 
 /// Quotes the line of a syntax error, unless that has a URL, and so perhaps a password.
@@ -139,12 +160,16 @@ mod tests {
         let config = Config::parse(text).unwrap();
         assert_eq!(config.shared.refresh_ms, Some(70));
         assert_eq!(config.doors.iter().map(DoorSettings::name).collect::<Vec<_>>(), ["api"]);
+        Config::parse("[transit]\nstrict_tokens = true").unwrap();
     }
 
     #[test]
     fn misspelled_settings_are_named() {
         for (text, expected) in [
             ("hmoe = 'h'\n[api]", "hmoe"),
+            ("[api]\ntls_client_name = []", "tls_client_name is an empty list"),
+            ("[ssh-agent]\nsocket = 's'\nkey = []", "key is an empty list"),
+            ("[transit]\nstrict_tokens = false", "remove strict_tokens"),
             ("[api]\ntls_clientca = 'ca.pem'", "tls_clientca"),
             ("[api]\ntoken-file = 't'", "underscores"),
             ("[api]\nsocket_mode = 660", "socket_mode needs quotes"),

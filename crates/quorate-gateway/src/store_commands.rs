@@ -42,13 +42,15 @@ pub(crate) fn run(settings: Settings, client: &ClientSettings) -> Result<(), Sta
         Command::Create { store } => vec![store],
         Command::Copy { from, to } => from.iter().chain([to]).collect(),
     };
-    let mut warnings: Vec<_> = locations.into_iter().flat_map(Location::warnings).collect();
+    // The variable may be meant for the copies.
     if let (Command::Create { store }, Some(_)) = (&settings.command, &settings.store_key)
         && store.path().is_some()
+        && std::env::var_os("QUORATE_STORE_KEY").is_none()
     {
-        warnings.push(format!("--store-key has no effect on the folder {store}"));
+        let reason = format!("--store-key has no effect on the folder {store}: remove it");
+        return Err(StartError::config(reason));
     }
-    for warning in warnings {
+    for warning in locations.into_iter().flat_map(Location::warnings) {
         // A closed stderr must not stop a backup.
         let _ = writeln!(io::stderr(), "warning: {warning}");
     }

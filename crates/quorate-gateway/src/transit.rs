@@ -18,6 +18,7 @@ pub(crate) mod fuzz;
 mod ignored;
 mod keys;
 mod kv;
+mod managers;
 mod mounts;
 mod oaep;
 mod old;
@@ -50,6 +51,7 @@ use fields::Fields;
 use http::{HeaderMap, StatusCode};
 pub(crate) use kv::note_needs;
 use kv::{SecretRequest, Secrets, Target};
+use managers::Managers;
 use old::{OldKeys, OldSettings};
 use orders::OrderFolder;
 use quorate_records::{Error as StoreError, Location, Missing, Store};
@@ -73,7 +75,7 @@ pub(crate) struct Settings {
     /// The prefix of the gateway's mandate, under which callers create and manage keys and mounts
     #[arg(long, value_name = "PREFIX")]
     key_prefix: Option<String>,
-    /// Let only the caller with this claim, such as transit.token=ops, change keys and mounts; repeatable
+    /// A caller who may change keys and mounts: a claim such as transit.token=ops, or gateway=transit for all; repeatable
     #[arg(long, value_name = "CLAIM=NAME")]
     #[serde(default)]
     key_manager: Vec<String>,
@@ -116,9 +118,14 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
         .map(catalog::check_prefix)
         .transpose()
         .map_err(StartError::config)?;
-    // The variable may be meant for another gateway of the machine, so this is no error.
-    if settings.orders_accepted && settings.orders_dir.is_none() {
-        tracing::warn!("--orders-accepted has no effect without --orders-dir");
+    let managers = Managers::new(&settings.key_manager, settings.key_prefix.is_some())
+        .map_err(StartError::config)?;
+    // The variable may be meant for another gateway of the machine.
+    if settings.orders_accepted
+        && settings.orders_dir.is_none()
+        && std::env::var_os("QUORATE_ORDERS_ACCEPTED").is_none()
+    {
+        return Err(StartError::config("--orders-accepted needs --orders-dir: remove it"));
     }
     let engine = Engine {
         old_keys: OldKeys::open(&door, &settings.old, &mount)?,
@@ -127,7 +134,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
             .orders_dir
             .map(|dir| OrderFolder::open(dir, settings.orders_accepted))
             .transpose()?,
-        managers: engine::parse_managers(&settings.key_manager).map_err(StartError::config)?,
+        managers,
         secrets,
         door: door.clone(),
     };
@@ -280,7 +287,7 @@ impl Transit {
             // The nodes see both a read and a deletion as a decryption. A claim tells which.
             let operation = [("transit.operation", target.label())];
             let client = self.door.client(peer, claims.iter().copied().chain(operation))?;
-            let manager = self.engine.check_manager(&claims);
+            let manager = self.engine.managers.check(&claims);
             let body = form::parse_document(&head.headers, &bytes)?;
             return SecretRequest { secrets, target, call, body, client, manager }.perform().await;
         }

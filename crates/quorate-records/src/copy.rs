@@ -87,8 +87,8 @@ pub async fn copy(
     }
     // The identifier and the revision stay, so that markers can judge a restored store.
     let first = opened.first().ok_or_else(|| Error::Setting("name a store to copy".into()))?;
-    let (mut head, revision) =
-        (Head::new(first.head.as_ref().map(|head| head.id.clone())), first.revision);
+    let heads: Vec<_> = opened.iter().map(|source| source.head.as_ref()).collect();
+    let (mut head, revision) = (Head::for_copy(&heads), first.revision);
     let mut copied = Copied::default();
     let tagger = match (key, to.path()) {
         (_, Some(path)) if is_folder(path) => None,

@@ -23,9 +23,24 @@ pub(crate) struct Head {
     /// The wrapped key of the tags, in base64. A folder has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<String>,
+    /// The identifiers of the further stores that a copy has joined into this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) joined: Vec<String>,
+    /// Whether every token that was issued with this store names it. The heads of 0.1 lack this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_named_tokens: bool,
     /// Whether a copy to this place has begun and not ended.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_partial: bool,
+}
+
+/// The stores whose records a store has: its own, and those that were copied into it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The store's own identifier comes first. A folder that could not get a head has none.
+    pub ids: Vec<String>,
+    /// Whether it dates from a release whose tokens did not name their store.
+    pub has_unnamed_tokens: bool,
 }
 
 /// The key of the cluster that guards a database or a copy.
@@ -41,7 +56,24 @@ pub(crate) struct Tagger(Zeroizing<[u8; 32]>);
 impl Head {
     pub(crate) fn new(id: Option<String>) -> Self {
         let id = id.unwrap_or_else(|| hex::encode(rand::random::<[u8; 16]>()));
-        Self { format: FORMAT, id, key: None, is_partial: false }
+        let joined = Vec::new();
+        Self { format: FORMAT, id, key: None, joined, has_named_tokens: false, is_partial: false }
+    }
+
+    /// Returns the head of a copy of these stores, without a key. A read-only folder may have no head.
+    pub(crate) fn for_copy(sources: &[Option<&Self>]) -> Self {
+        let mut copy = Self::new(sources.first().copied().flatten().map(|head| head.id.clone()));
+        for head in sources.iter().flatten() {
+            copy.joined.extend(head.lineage().ids.into_iter().filter(|id| *id != copy.id));
+            // The newer store may have replaced the lost one that had the revocations.
+            copy.has_named_tokens |= head.has_named_tokens;
+        }
+        copy
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        let ids = [&self.id].into_iter().chain(&self.joined).cloned().collect();
+        Lineage { ids, has_unnamed_tokens: !self.has_named_tokens }
     }
 
     pub(crate) fn parse(bytes: &[u8], place: impl Display) -> Result<Self, Error> {

@@ -22,7 +22,7 @@ mod timing;
 pub use {
     copy::{Copied, Needs, copy, examine},
     error::Error,
-    head::{HEAD, StoreKey},
+    head::{HEAD, Lineage, StoreKey},
     location::Location,
     marker::other_places,
     record::{Change, Kind, MAX_RECORD, Record},

@@ -97,6 +97,32 @@ async fn copy_restores_all_kinds_under_the_same_marker() {
 }
 
 #[tokio::test]
+async fn lineage_survives_upgrades_and_copies() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name);
+    let lineage = async |name: &str| {
+        let store = Store::new(path(name).into(), Missing::Create, None, None).unwrap();
+        store.lineage().await.unwrap()
+    };
+    let released = format!(r#"{{"format":1,"id":"{AUTHORITY}"}}"#);
+    for (folder, file) in [("released", "quorate-store"), ("headless", &names()[2])] {
+        fs::create_dir(path(folder)).unwrap();
+        fs::write(path(folder).join(file), &released).unwrap();
+        assert!(lineage(folder).await.has_unnamed_tokens, "{folder}");
+    }
+    let (old, new) = (lineage("released").await, lineage("new").await);
+    assert_eq!(old.ids, [AUTHORITY]);
+    assert!(!new.has_unnamed_tokens);
+
+    copy_to(&[path("released")], path("restored/")).await.unwrap();
+    assert_eq!(lineage("restored").await, old);
+    copy_to(&[path("released"), path("new")], path("file")).await.unwrap();
+    copy_to(&[path("file")], path("joined/")).await.unwrap();
+    let joined = lineage("joined").await;
+    assert_eq!((joined.ids, joined.has_unnamed_tokens), ([old.ids, new.ids].concat(), false));
+}
+
+#[tokio::test]
 async fn folder_without_a_head_is_copied_daily() {
     let root = tempfile::tempdir().unwrap();
     fs::write(root.path().join("a.qrt"), "").unwrap();

@@ -84,8 +84,10 @@ pub(crate) enum Access {
     Credentials,
     /// The same, and a client certificate is one credential among others.
     CredentialsOrCertificate,
-    /// Any process that can connect may use the door.
+    /// The connection identifies the caller, by a socket's permissions or a client certificate.
     Local,
+    /// Any process of the machine may use the door.
+    Anonymous,
     /// The door needs the name in a client certificate.
     Certificate,
 }
@@ -216,10 +218,17 @@ impl Listen {
             Access::CredentialsOrCertificate if !is_mutual => {
                 Err("--tls-client-optional needs --tls-client-ca or --tls-client-cert")
             }
-            Access::Local if is_remote && !is_mutual => Err(
-                "anybody who reaches this address could use the keys: listen on a Unix socket or \
-                 on loopback, or require client certificates with --tls-client-ca",
+            Access::Local | Access::Anonymous if is_remote && !is_mutual => Err(
+                "anybody who reaches this address could use the keys: give --token-file, listen on a \
+                 Unix socket, or require client certificates with --tls-client-ca",
             ),
+            Access::Local if self.listen.is_some() && !is_mutual => Err(
+                "every user of this machine could use the keys: give --token-file or --tls-client-ca, \
+                 listen on a --socket, or in a sidecar give --allow-anonymous",
+            ),
+            Access::Anonymous if self.listen.is_none() || is_mutual => {
+                Err("--allow-anonymous needs --listen on loopback, without client certificates")
+            }
             Access::Credentials if is_remote && !has_tls && !self.allow_plaintext => Err(
                 "secrets would cross the network unencrypted: give --tls-cert and --tls-key, or \
                  --allow-plaintext behind a proxy that ends TLS",
@@ -337,23 +346,23 @@ mod tests {
     #[test]
     fn remote_addresses_need_protection() {
         let permitted = |listen: &Listen| {
-            [Access::Credentials, Access::Local, Access::Certificate]
+            [Access::Credentials, Access::Local, Access::Certificate, Access::Anonymous]
                 .map(|access| listen.check(access).is_ok())
         };
         let mut listen = Listen { listen: "[::1]:1".parse().ok(), ..Listen::default() };
-        assert_eq!(permitted(&listen), [true, true, false]);
+        assert_eq!(permitted(&listen), [true, false, false, true]);
         listen.listen = "0.0.0.0:1".parse().ok();
-        assert_eq!(permitted(&listen), [false; 3]);
+        assert_eq!(permitted(&listen), [false; 4]);
         assert_eq!(
             permitted(&Listen { allow_plaintext: true, ..listen.clone() }),
-            [true, false, false]
+            [true, false, false, false]
         );
         listen.tls_client_ca = Some("ca".into());
-        assert_eq!(permitted(&listen), [false; 3], "an authority without TLS protects nothing");
+        assert_eq!(permitted(&listen), [false; 4], "an authority without TLS protects nothing");
         listen.tls_cert = Some("cert".into());
         listen.tls_key = Some("key".into());
-        assert_eq!(permitted(&listen), [true; 3]);
+        assert_eq!(permitted(&listen), [true, true, true, false]);
         listen.tls_client_ca = None;
-        assert_eq!(permitted(&listen), [true, false, false]);
+        assert_eq!(permitted(&listen), [true, false, false, false]);
     }
 }

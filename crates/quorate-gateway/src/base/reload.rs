@@ -19,7 +19,7 @@ pub(crate) struct SecretFile<T> {
     paths: Vec<PathBuf>,
     load: Box<dyn Fn() -> Result<T, StartError> + Send + Sync>,
     loaded: Mutex<Loaded<T>>,
-    /// The content that admits nobody. Certificates have none: they expire by themselves.
+    /// The content that admits nobody. The gateway's own certificate has none.
     empty: Option<Arc<T>>,
 }
 

@@ -17,6 +17,10 @@ pub(crate) struct StoreSettings {
     /// Create the store if there is none; only for the first start
     #[arg(long)]
     create_store: bool,
+    /// Whether these are flags. A stored file that names a key for a folder still opens.
+    #[arg(skip = true)]
+    #[serde(skip)]
+    are_flags: bool,
 }
 
 impl StoreSettings {
@@ -42,8 +46,8 @@ impl StoreSettings {
             }
             _ => Missing::Refuse,
         };
-        if location.path().is_some() && self.store_key.is_some() {
-            tracing::warn!("--store-key has no effect on a folder");
+        if location.path().is_some() && self.store_key.is_some() && self.are_flags {
+            return Err(StartError::config("--store-key has no effect on a folder: remove it"));
         }
         door.store(location, missing, self.store_key.as_deref().or(default_key))
     }

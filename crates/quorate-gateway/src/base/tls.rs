@@ -12,7 +12,7 @@ pub(super) use names::ClientNames;
 
 use super::{SecretFile, StartError, Stream, reload::require_private};
 use crate::timing::HANDSHAKE_TIMEOUT;
-use admitted::Admitted;
+use admitted::{Admitted, ClientFiles};
 use clients::{Clients, REFUSAL};
 use expiry::ClientWarnings;
 use leaf::Leaf;
@@ -35,6 +35,7 @@ use tokio_rustls::TlsAcceptor;
 /// The server side of TLS 1.2 and 1.3.
 pub(super) struct Tls {
     files: Arc<SecretFile<Loaded>>,
+    client_files: Arc<ClientFiles>,
     client_names: ClientNames,
     client_warnings: ClientWarnings,
 }
@@ -58,8 +59,9 @@ impl Tls {
         // The files are watched together, so a change to any of them reloads all.
         let paths = [cert, key].into_iter().chain(client_ca).chain(client_certs).cloned().collect();
         let client_names = client_names.clone();
+        let client_files = Arc::new(ClientFiles::follow(client_ca.iter().chain(client_certs))?);
         let files = Arc::new(SecretFile::watch(paths, move || settings.load())?);
-        Ok(Self { files, client_names, client_warnings: ClientWarnings::default() })
+        Ok(Self { files, client_files, client_names, client_warnings: ClientWarnings::default() })
     }
 
     /// Returns the time at which the first certificate of the server's chain expires.
@@ -68,7 +70,8 @@ impl Tls {
     }
 
     pub(super) fn reload_fails(&self) -> bool {
-        self.files.reload_fails()
+        // Both are asked, since that also keeps their time of the last valid content current.
+        self.client_files.reload_fails() | self.files.reload_fails()
     }
 
     /// Performs the handshake, and returns the stream with the client's name.
@@ -87,8 +90,9 @@ impl Tls {
         if chain.is_empty() {
             return Ok((Box::new(stream), name));
         }
-        let files = Arc::clone(&self.files);
-        Ok((Box::new(Admitted { stream, files, by, at: UnixTime::now() }), name))
+        let (files, client_files) = (Arc::clone(&self.files), Arc::clone(&self.client_files));
+        client_files.check()?;
+        Ok((Box::new(Admitted { stream, files, client_files, by, at: UnixTime::now() }), name))
     }
 }
 

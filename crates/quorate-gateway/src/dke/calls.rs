@@ -54,7 +54,7 @@ pub(super) async fn decrypt(
 ) -> Result<Response, Failure> {
     let no_token = || Failure::new(FailureKind::Unauthenticated, "the request has no bearer token");
     let user = User::from_claims(&service.providers.verify(token.ok_or_else(no_token)?).await?)?;
-    name_caller(format!("user {}", user.name()));
+    name_caller(format!("user {}", user.name(false)));
     let (backend, rules) = (service.door.backend(), service.rules.current());
     let served = rules.find(target.name)?;
     let claims = served.admit(&user)?;

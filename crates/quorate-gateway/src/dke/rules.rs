@@ -28,7 +28,7 @@ struct Rule {
     issuer: Option<String>,
     #[serde(default)]
     users: Vec<String>,
-    /// The claim that `users` lists. Without it, each of the three counts.
+    /// The claim that `users` lists. Without it, `upn` and `oid` count, which Entra verifies.
     user_claim: Option<NameClaim>,
     #[serde(default)]
     roles: Vec<String>,
@@ -105,13 +105,6 @@ impl ServedKey {
             }
         }
         allow.iter().try_for_each(|rule| rule.check(issuers))?;
-        if allow.iter().any(|rule| !rule.users.is_empty() && rule.user_claim.is_none()) {
-            tracing::warn!(
-                key = name,
-                "a rule's `users` also match a token's `email`, which Entra does not verify: \
-                 give the rule user_claim = \"upn\" or \"oid\""
-            );
-        }
         Ok(Self {
             key: key.map_err(|error| error.to_string())?,
             cache_days: cache_days.unwrap_or(CACHE_DAYS),
@@ -130,17 +123,23 @@ impl ServedKey {
         let is_of_tenant =
             |rule: &&Rule| rule.issuer.as_ref().is_none_or(|own| *own == user.issuer);
         let rules = || self.allow.iter().filter(is_of_tenant);
-        let is_listed =
-            rules().any(|rule| rule.users.iter().any(|name| user.is_named(name, rule.user_claim)));
+        let lists = |rule: &Rule, claim| rule.users.iter().any(|name| user.is_named(name, claim));
+        let listing = || rules().filter(|rule| lists(rule, rule.user_claim));
+        let is_listed = listing().next().is_some();
         let role = rules().flat_map(|rule| &rule.roles).find(|role| user.roles.contains(role));
         let group = rules().flat_map(|rule| &rule.groups).find(|group| user.groups.contains(group));
         if is_listed || role.is_some() || group.is_some() {
-            let mut claims = user.claims();
+            let trusts_email = listing().any(|rule| rule.user_claim == Some(NameClaim::Email));
+            let mut claims = user.claims(trusts_email);
             claims.extend(role.map(|role| ("dke.role", role.clone())));
             claims.extend(group.map(|group| ("dke.group", group.clone())));
             return Ok(claims);
         }
         let mut message = format!("no rule of key {} admits this user of this tenant", self.key);
+        if rules().any(|rule| rule.user_claim.is_none() && lists(rule, Some(NameClaim::Email))) {
+            message += "; only the token's `email` is listed, which Entra does not verify: list the \
+                        user's `upn` or `oid`, or give the rule user_claim = \"email\"";
+        }
         if user.lacks_groups && rules().any(|rule| !rule.groups.is_empty()) {
             message += "; the user has too many groups for a token: let Entra send only those \
                         assigned to the application, or use roles";

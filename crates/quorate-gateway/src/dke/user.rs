@@ -59,23 +59,28 @@ impl User {
         })
     }
 
-    /// Returns the name for logs, in lower case: a grant compares claims byte for byte.
-    pub(super) fn name(&self) -> String {
-        self.names[0].1.to_ascii_lowercase()
+    /// Returns the name for logs and grants, in lower case: a grant compares claims byte for byte.
+    /// An address that the user may have typed must not pass for another's `upn`.
+    pub(super) fn name(&self, trusts_email: bool) -> String {
+        match self.names.iter().find(|(claim, _)| trusts_email || *claim != NameClaim::Email) {
+            Some((_, name)) => name.to_ascii_lowercase(),
+            None => format!("unverified:{}", self.names[0].1.to_ascii_lowercase()),
+        }
     }
 
-    /// Returns whether the claim `only`, or without it any of the three, has this value.
+    /// Returns whether the claim `only`, or without it `upn` or `oid`, has this value.
     /// Ignores the case of ASCII only. Unicode's folding would equate different addresses.
     pub(super) fn is_named(&self, name: &str, only: Option<NameClaim>) -> bool {
         self.names.iter().any(|(claim, own)| {
-            only.is_none_or(|only| only == *claim) && own.eq_ignore_ascii_case(name)
+            only.map_or(*claim != NameClaim::Email, |only| only == *claim)
+                && own.eq_ignore_ascii_case(name)
         })
     }
 
     /// Returns what the nodes are told about the user.
-    pub(super) fn claims(&self) -> Vec<(&'static str, String)> {
+    pub(super) fn claims(&self, trusts_email: bool) -> Vec<(&'static str, String)> {
         let claims = [
-            ("dke.user", Some(self.name())),
+            ("dke.user", Some(self.name(trusts_email))),
             ("dke.issuer", Some(self.issuer.clone())),
             ("dke.object-id", self.object_id.clone()),
             ("dke.application", self.application.clone()),

@@ -1,10 +1,12 @@
 //! The authentication of callers (docs/gateways/transit-logins.md).
 //!
 //! A caller presents a token from the file, or one that the gateway has issued: after a `login`,
-//! or as a child of another (`create`). An issued `token` carries its own terms, so it works at
-//! every gateway with the same files. Only renewals and revocations are stored, in the `ledger`.
+//! or as a child of another (`create`). An issued `token` carries its own terms. Only
+//! renewals and revocations are stored, in the `ledger`, so a token names its store, and works at
+//! every gateway with that store and the same files.
 
 mod approle;
+mod binding;
 mod calls;
 mod create;
 mod ledger;
@@ -57,9 +59,6 @@ pub(super) struct Credentials {
     /// Let clients connect without a certificate too, and use a token or another login
     #[arg(long)]
     tls_client_optional: bool,
-    /// Let a token that was created with the policy `default` only look up, renew and revoke itself
-    #[arg(long)]
-    strict_tokens: bool,
 }
 
 /// The credentials that the gateway accepts. Changes to their files need no restart.
@@ -73,7 +72,6 @@ pub(super) struct Authenticator {
     ledger: Ledger,
     /// The free places for calls to an API server.
     reviews: Semaphore,
-    is_strict: bool,
 }
 
 /// The holder of a valid token.
@@ -123,7 +121,6 @@ impl Authenticator {
             keys: keys.map(|path| SecretFile::open(path, parse_keys)).transpose()?,
             ledger: Ledger::open(door, store, settings.token_dir.as_deref(), has_logins).await?,
             reviews: Semaphore::new(MAX_REVIEWS),
-            is_strict: settings.strict_tokens,
         });
         if settings.token_file.is_none() && !has_logins {
             let message = "transit needs --token-file or --approle-file, or --logins-file";

@@ -6,6 +6,7 @@ use super::{
     fields::Fields,
     ignored, keys,
     kv::Secrets,
+    managers::Managers,
     mounts::MountRequest,
     names_namespace,
     old::OldKeys,
@@ -14,7 +15,7 @@ use super::{
     route::{self, KeyOperation, Protected},
     signature_options, signing, tools, unknown_path, unsupported,
 };
-use crate::base::{Backend, Door, Failure, FailureKind, Peer};
+use crate::base::{Backend, Door, Failure, Peer};
 use http::request::Parts;
 use quorate_sdk::Client;
 
@@ -23,8 +24,7 @@ pub(super) struct Engine {
     pub(super) door: Door,
     pub(super) catalog: Catalog,
     pub(super) orders: Option<OrderFolder>,
-    /// The claims of the callers who may change keys and mounts. If it is empty, all may.
-    pub(super) managers: Vec<(String, String)>,
+    pub(super) managers: Managers,
     pub(super) secrets: Option<Secrets>,
     pub(super) old_keys: OldKeys,
 }
@@ -103,14 +103,11 @@ impl Engine {
         let mut reply = self.handle(route, mount, call).await?;
         let mut warning = ignored::warning(route, call.fields, false);
         if let Protected::Key(_, name) = route
-            && (warning.is_some() || !self.old_keys.is_empty())
+            && warning.is_some()
             && let Ok(Some(entry)) = self.catalog.find(mount, name, Source::Cache).await
         {
-            let old_key = self.old_keys.get(entry.key.name()).filter(|_| !entry.is_oaep());
-            warning = ignored::warning(route, call.fields, entry.is_oaep() || old_key.is_some());
-            if let Some(overlap) = old_key.and_then(|old_key| old_key.overlap(&entry.key)) {
-                reply.remark(&overlap);
-            }
+            let may_be_rsa = entry.is_oaep() || self.old_keys.get(entry.key.name()).is_some();
+            warning = ignored::warning(route, call.fields, may_be_rsa);
         }
         if let Some(warning) = warning {
             reply.warn(&warning);
@@ -128,7 +125,7 @@ impl Engine {
         call: Call<'_>,
     ) -> Result<Reply, Failure> {
         let (catalog, fields, manager) =
-            (&self.catalog, call.fields, self.check_manager(call.claims));
+            (&self.catalog, call.fields, self.check_manager(route, call.claims));
         match route {
             Protected::Key(operation, path) => {
                 let mut name = path;
@@ -168,16 +165,13 @@ impl Engine {
         }
     }
 
-    pub(super) fn check_manager(&self, claims: &[(&str, &str)]) -> Result<(), Failure> {
-        let is_named = self
-            .managers
-            .iter()
-            .any(|(name, value)| claims.contains(&(name.as_str(), value.as_str())));
-        if is_named || self.managers.is_empty() {
+    fn check_manager(&self, route: Protected<'_>, claims: &[(&str, &str)]) -> Result<(), Failure> {
+        let may_change_secrets = self.secrets.is_some() && matches!(route, Protected::Mount(..));
+        // A gateway without managers has no mandate, so a request can only ask operators for a change.
+        if matches!(self.managers, Managers::Nobody) && !may_change_secrets {
             return Ok(());
         }
-        let reason = "only the callers in --key-manager may change keys and mounts";
-        Err(Failure::new(FailureKind::Denied, reason))
+        self.managers.check(claims)
     }
 }
 
@@ -192,6 +186,9 @@ pub(super) fn log_change(operation: &str, path: &str, claims: &[(&str, &str)]) {
 }
 
 async fn use_key(operation: KeyOperation, request: &KeyRequest<'_>) -> Result<Reply, Failure> {
+    if !request.old_keys.is_empty() {
+        Box::pin(request.old_keys.refuse_overlap(operation, request)).await?;
+    }
     // The futures of changes are large, and would make every request's future as large.
     match operation {
         KeyOperation::Encrypt => cipher::encrypt(request).await,
@@ -210,15 +207,4 @@ async fn use_key(operation: KeyOperation, request: &KeyRequest<'_>) -> Result<Re
         KeyOperation::Delete => Box::pin(keys::delete(request)).await,
         KeyOperation::SoftDelete { restore } => Box::pin(keys::soft_delete(request, restore)).await,
     }
-}
-
-/// Splits each value of `--key-manager`.
-pub(super) fn parse_managers(values: &[String]) -> Result<Vec<(String, String)>, &'static str> {
-    let split = |value: &String| {
-        let (claim, name) = value.split_once('=')?;
-        (claim.starts_with("transit.") && !name.is_empty())
-            .then(|| (claim.to_owned(), name.to_owned()))
-    };
-    let managers: Option<_> = values.iter().map(split).collect();
-    managers.ok_or("--key-manager takes a caller's claim, such as transit.token=ops")
 }

@@ -29,6 +29,7 @@ use std::{
     path::PathBuf,
     sync::{Arc, atomic::AtomicU32},
 };
+use tokio::sync::OnceCell;
 
 // The settings of a move from Vault. (clap would show a doc comment here as the door's help.)
 #[derive(Debug, Default, clap::Args, serde::Deserialize)]
@@ -46,6 +47,9 @@ pub(super) struct OldSettings {
     /// The CA certificates of the old server, in PEM [default: the system's]
     #[arg(long, value_name = "FILE")]
     old_ca_file: Option<PathBuf>,
+    /// Serve this key of --old-key although its version is not above the old key's, because your programs rewrap every value; repeatable
+    #[arg(long, value_name = "NAME")]
+    allow_version_overlap: Vec<String>,
 }
 
 /// The listed keys, by their names in the cluster. A caller's name would not do: whoever deletes a
@@ -61,6 +65,9 @@ pub(super) struct OldKey {
     arrivals: Counter,
     /// The highest version that the old key is known to have.
     newest: AtomicU32,
+    /// Set once the old server has been asked for that version, with or without success.
+    first_look: OnceCell<()>,
+    is_overlap_allowed: bool,
 }
 
 impl OldKeys {
@@ -70,7 +77,14 @@ impl OldKeys {
         settings: &OldSettings,
         mount: &str,
     ) -> Result<Self, StartError> {
-        let OldSettings { old_server, old_key, old_token_file, old_ca_file } = settings;
+        let OldSettings { old_server, old_key, old_token_file, old_ca_file, allow_version_overlap } =
+            settings;
+        let is_listed = |name: &str| old_key.iter().any(|key| key.split('=').next() == Some(name));
+        if let Some(name) = allow_version_overlap.iter().find(|name| !is_listed(name)) {
+            return Err(StartError::config(format!(
+                "--allow-version-overlap {name} is no --old-key"
+            )));
+        }
         let mut keys = HashMap::new();
         let token_file = match (old_token_file, old_server.is_empty(), old_key.is_empty()) {
             (Some(file), false, false) => file,
@@ -93,6 +107,8 @@ impl OldKeys {
                 )?,
                 arrivals: door.old_ciphertexts(name.as_str()),
                 newest: AtomicU32::new(1),
+                first_look: OnceCell::new(),
+                is_overlap_allowed: allow_version_overlap.iter().any(|own| own == name.as_str()),
             });
             if keys.insert(name.clone(), Arc::clone(&key)).is_some() {
                 return Err(StartError::config(format!("--old-key lists {name} twice")));

@@ -71,9 +71,7 @@ impl Call<'_> {
         let document = &stored.header.document;
         user.require_perimeter(self.access, document)?;
         // A migration loses the perimeter unless the old service returns it.
-        if document.perimeter().is_empty()
-            && self.access.perimeters.contains_key(google.document.perimeter())
-        {
+        if document.perimeter().is_empty() {
             user.require_perimeter(self.access, &google.document)?;
         }
         let client = self.client(document, holder_claims(&user, &google), UNPRIVILEGED)?;

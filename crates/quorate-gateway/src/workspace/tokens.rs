@@ -76,7 +76,7 @@ impl<'a> User<'a> {
         Ok(())
     }
 
-    /// Checks the conditions of a document's perimeter. A file without perimeters checks none.
+    /// Checks the conditions of a document's perimeter.
     pub(super) fn require_perimeter(
         &self,
         access: &AccessFile,
@@ -87,9 +87,12 @@ impl<'a> User<'a> {
             Some(conditions) => {
                 self.token.require_all(conditions, &format!("the perimeter {id:?}"))
             }
-            None if id.is_empty() || access.perimeters.is_empty() => Ok(()),
-            // Otherwise a mistyped name would lift a perimeter's conditions.
-            None => Err(denied(format!("the perimeter {id:?} is not in the access file"))),
+            None if id.is_empty() => Ok(()),
+            // Otherwise a mistyped or removed name would lift a perimeter's conditions.
+            None => Err(denied(format!(
+                "the perimeter {id:?} is not in the access file: add [perimeters.{id:?}], which may \
+                 be empty"
+            ))),
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Address {
     password_file: Option<PathBuf>,
     /// The limit for each server.
     pub(super) connect_timeout: Duration,
-    /// Whether a read-only primary is refused.
+    /// Whether a read-only primary is refused. One that was replaced lacks the newest revocations.
     pub(super) needs_writes: bool,
     /// The names of the options that have no effect.
     pub(crate) ignored: Vec<String>,
@@ -58,7 +58,10 @@ impl Address {
         Ok(Self {
             password_file: options.all("password_file").next_back().map(PathBuf::from),
             connect_timeout: config.get_connect_timeout().copied().unwrap_or(CONNECT_WAIT),
-            needs_writes: options.get("target_session_attrs").as_deref() == Some("read-write"),
+            needs_writes: !matches!(
+                options.get("target_session_attrs").as_deref(),
+                Some("any" | "primary")
+            ),
             config,
             servers,
             tls,

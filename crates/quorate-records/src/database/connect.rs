@@ -113,6 +113,9 @@ impl Manager for Connector {
                 *sync::lock(&self.full) = Some((Instant::now(), reason.clone()));
                 Err(Unconnected::Full(reason))
             }
+            Some(_) if is_only_primary => Err(Unconnected::Away(format!(
+                "{reason}; if none can have, target_session_attrs=any allows reads"
+            ))),
             _ => Err(Unconnected::Away(reason)),
         }
     }
@@ -152,7 +155,7 @@ impl Connector {
         let (_, before) =
             std::mem::replace(&mut *sync::lock(&self.chosen), (link.position, link.role));
         if (before, link.role) == (Role::Writable, Role::ReadOnly) {
-            tracing::warn!(store = %self.address, "the database is read-only, and still serves reads; target_session_attrs=read-write would refuse it");
+            tracing::warn!(store = %self.address, "the database is read-only, and still serves reads, as target_session_attrs allows");
         }
         link
     }

@@ -4,9 +4,9 @@ use super::{Backend, Inner, Missing, Store};
 use crate::{
     error::Error,
     folder::{Folder, blocking},
-    head::{HEAD, Head, StoreKey, Tagger},
+    head::{HEAD, Head, Lineage, StoreKey, Tagger},
     marker::{Marker, Seen},
-    record::{Change, Snapshot},
+    record::{Change, Kind, Snapshot},
     timing::{TURN_WAIT, UNWRAP_PAUSE},
 };
 use quorate_host::sync;
@@ -35,6 +35,20 @@ impl Known {
 }
 
 impl Store {
+    /// Returns the stores whose records this one has.
+    ///
+    /// # Errors
+    /// If the store is away, lost or foreign.
+    pub async fn lineage(&self) -> Result<Lineage, Error> {
+        self.check().await?;
+        let head = sync::lock(&self.0.known).opened.as_ref().map(|(head, _)| head.clone());
+        if let Some(head) = head {
+            return Ok(Head::parse(&head, &self.0.location)?.lineage());
+        }
+        let has_unnamed_tokens = !self.names(Kind::Tokens, "").await?.is_empty();
+        Ok(Lineage { ids: Vec::new(), has_unnamed_tokens })
+    }
+
     /// Returns the revision that any answer must have which is asked for from now on.
     pub(super) fn floor(&self) -> u64 {
         sync::lock(&self.0.known).seen.as_ref().map_or(0, |seen| seen.revision)
@@ -91,11 +105,15 @@ impl Store {
     pub(super) async fn create(&self) -> Result<(), Error> {
         let place = &self.0.location;
         let mut head = Head::new(None);
+        head.has_named_tokens = true;
         match &self.0.backend {
             Backend::Folder(folder) => {
                 if self.0.missing != Missing::Adopt {
                     blocking(|| folder.create())?;
                 }
+                // Only the first releases wrote records into a folder without a head.
+                head.has_named_tokens =
+                    blocking(|| folder.names(Some(Kind::Tokens), ""))?.is_empty();
                 // A folder of an earlier release may be read-only, and then serves without a head.
                 if let Err(error) = name_folder(folder, &head).await {
                     tracing::debug!(%error, "cannot write the head of a store");

@@ -21,6 +21,8 @@ impl Gateway {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", SUPERVISOR, "quorate"]).arg(program());
         command.args(["api", "--listen=127.0.0.1:0", "--log-filter=warn", "--home"]).arg(home);
+        // The cluster's keys end with the test, so they guard nothing.
+        command.arg("--allow-anonymous");
         if let Some(prefix) = prefix {
             command.arg(format!("--key-prefix={prefix}")).arg("--key-manager=gateway=api");
         }

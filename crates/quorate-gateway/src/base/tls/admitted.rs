@@ -2,11 +2,12 @@
 //!
 //! TLS checks a certificate only in the handshake, and some clients keep one connection for months.
 
-use super::{Loaded, REFUSAL, SecretFile, Stream};
+use super::{Loaded, REFUSAL, SecretFile, StartError, Stream, read_certificates};
 use rustls::pki_types::UnixTime;
 use std::{
     cell::Cell,
     io,
+    path::PathBuf,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -18,6 +19,7 @@ use tokio_rustls::server::TlsStream;
 pub(super) struct Admitted {
     pub(super) stream: TlsStream<Stream>,
     pub(super) files: Arc<SecretFile<Loaded>>,
+    pub(super) client_files: Arc<ClientFiles>,
     /// The newest content of the files that is known to admit the client.
     pub(super) by: Arc<Loaded>,
     /// The time of the handshake. Every check uses it, so that an unrelated change of the files ends no
@@ -25,8 +27,36 @@ pub(super) struct Admitted {
     pub(super) at: UnixTime,
 }
 
+/// Whether each file that admits clients has certificates. Whoever has removed or emptied one may have
+/// meant to revoke its last client, so its old content ends as that of a token file does.
+pub(super) struct ClientFiles(Vec<SecretFile<bool>>);
+
+impl ClientFiles {
+    pub(super) fn follow<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> Result<Self, StartError> {
+        // A pipe can be read only once, and never changes.
+        let files = paths.filter(|path| path.is_file());
+        let files = files
+            .map(|path| SecretFile::follow(path, |path| read_certificates(path).map(|_| true)));
+        files.collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(super) fn reload_fails(&self) -> bool {
+        self.0.iter().filter(|file| file.reload_fails()).count() > 0
+    }
+
+    pub(super) fn check(&self) -> io::Result<()> {
+        if self.0.iter().all(|is_valid| *is_valid.current()) {
+            return Ok(());
+        }
+        let reason =
+            "--tls-client-ca or --tls-client-cert is missing or invalid, so no client is admitted";
+        Err(io::Error::new(io::ErrorKind::InvalidData, reason))
+    }
+}
+
 impl Admitted {
     fn check(&mut self) -> io::Result<()> {
+        self.client_files.check()?;
         let current = self.files.current();
         if Arc::ptr_eq(&current, &self.by) {
             return Ok(());

@@ -18,7 +18,7 @@ tokio::task_local! {
     pub(super) static REFUSAL: Cell<Option<String>>;
 }
 
-/// Checks chain and name as part of the handshake, as the XKS specification demands.
+/// Checks issuer and name as part of the handshake, as the XKS specification demands.
 #[derive(Debug)]
 pub(super) struct Clients {
     pub(super) authorities: RootCertStore,
@@ -32,19 +32,16 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    fn check_chain(
-        &self,
-        leaf: &Leaf,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<(), webpki::Error> {
+    /// Requires an issuer that the gateway's own file lists. OpenSSL gives certificates `CA:TRUE` by
+    /// default, so a client could send its own as an intermediate, below one with any name.
+    fn check_issuer(&self, leaf: &Leaf, now: UnixTime) -> Result<(), webpki::Error> {
         let adapted: Vec<_> = self.algorithms.all.iter().map(|plain| leaf.adapt(*plain)).collect();
         let algorithms: Vec<_> =
             adapted.iter().map(|adapted| adapted as &dyn SignatureVerificationAlgorithm).collect();
         let roots = &self.authorities.roots;
         let usage = KeyUsage::client_auth();
         let parsed = EndEntityCert::try_from(&leaf.copy)?;
-        parsed.verify_for_usage(&algorithms, roots, intermediates, now, usage, None, None)?;
+        parsed.verify_for_usage(&algorithms, roots, &[], now, usage, None, None)?;
         Ok(())
     }
 }
@@ -70,14 +67,14 @@ impl ClientCertVerifier for Clients {
     fn verify_client_cert(
         &self,
         certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
+        _intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let leaf = read(certificate)?;
         let checked = if self.listed.iter().any(|listed| listed[..] == certificate[..]) {
             check_validity(certificate, now)
         } else {
-            self.check_chain(&leaf, intermediates, now)
+            self.check_issuer(&leaf, now)
         };
         let stated = ClientNames::any().find(&leaf.copy);
         let (alert, reason) = match checked {

@@ -82,17 +82,17 @@ pub(super) fn chain(error: &webpki::Error) -> (CertificateError, String) {
     let date = |time: &UnixTime| Millis(time.as_secs().saturating_mul(1000));
     let (alert, reason) = match error {
         Pki::CertExpired { not_after, .. } => {
-            let reason = format!("or its chain expired at {}: renew it", date(not_after));
+            let reason = format!("expired at {}: renew it", date(not_after));
             return (CertificateError::Expired, reason);
         }
         Pki::CertNotValidYet { not_before, .. } => {
-            let reason = format!("or its chain begins at {}: check the clocks", date(not_before));
+            let reason = format!("begins at {}: check the clocks", date(not_before));
             return (CertificateError::NotValidYet, reason);
         }
         Pki::UnknownIssuer => (
             CertificateError::UnknownIssuer,
-            "is from no known authority: let the client send its intermediates, add the root to \
-             --tls-client-ca, or add a self-signed certificate to --tls-client-cert",
+            "is from no known authority: add its direct issuer to --tls-client-ca, also if that is an \
+             intermediate, or add a self-signed certificate to --tls-client-cert",
         ),
         Pki::InvalidSignatureForPublicKey => (
             CertificateError::BadSignature,
@@ -107,24 +107,17 @@ pub(super) fn chain(error: &webpki::Error) -> (CertificateError, String) {
         ),
         Pki::RequiredEkuNotFoundContext(_) | Pki::EmptyEkuExtension => (
             CertificateError::InvalidPurpose,
-            "or its chain is not meant for clients: issue it with extendedKeyUsage=clientAuth",
+            "is not meant for clients: issue it with extendedKeyUsage=clientAuth",
         ),
         Pki::UnsupportedCriticalExtension => (
             CertificateError::UnhandledCriticalExtension,
-            "or its chain has an unknown critical extension: issue it without that",
+            "has an unknown critical extension: issue it without that",
         ),
         Pki::NameConstraintViolation => (
             CertificateError::UnknownIssuer,
             "has a name that its authority may not certify: issue it within the name constraints",
         ),
-        Pki::EndEntityUsedAsCa | Pki::PathLenConstraintViolated => (
-            CertificateError::UnknownIssuer,
-            "has an issuer that may not issue it: intermediates need CA:TRUE, and room in pathlen",
-        ),
-        _ => (
-            CertificateError::BadEncoding,
-            "or its chain is malformed: issue it anew as X.509 v3, and send only its own chain",
-        ),
+        _ => (CertificateError::BadEncoding, "is malformed: issue it anew as X.509 v3"),
     };
     (alert, reason.into())
 }

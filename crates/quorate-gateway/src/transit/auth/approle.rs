@@ -1,6 +1,7 @@
 //! The file of AppRoles.
 
 use super::{
+    binding::Binding,
     terms::{DURATION, Terms, parse_duration},
     token::{FIRST_PREFIX, Method, Origin, Secret, Token, mac},
 };
@@ -79,6 +80,7 @@ pub(super) fn read_first_format(roles: &[AppRole], text: &str) -> Option<(Token,
         terms: Terms { ttl, max_ttl: ttl, is_periodic: false, is_renewable: false },
         child: None,
         is_narrowed: false,
+        store: Binding::Unnamed,
     };
     Some((token, role.secret()))
 }

@@ -97,8 +97,12 @@ impl Authenticator {
     ) -> Result<Reply, Failure> {
         match call {
             Call::Create { is_orphan } => {
-                let child = caller.create_child(body, is_orphan)?;
-                Ok(self.warn_of_rights(&child, child.handed_out()))
+                // A child ends with its ancestors, so it needs the store that has their records.
+                let store = match &caller.issued {
+                    Some((parent, _)) => parent.store.clone(),
+                    None => self.ledger.binding().await?,
+                };
+                Ok(caller.create_child(body, is_orphan, store)?.handed_out())
             }
             Call::Lookup(target) => {
                 let holder = self.target(caller, target, body)?;
@@ -114,7 +118,7 @@ impl Authenticator {
                 let Some((token, _)) = self.target(caller, target, body)?.issued else {
                     return Err(Failure::new(FailureKind::Unsupported, NOT_REVOCABLE));
                 };
-                self.ledger.revoke(&token, now()).await?;
+                self.ledger.revoke(&token, now()).await.map_err(bad_token)?;
                 Ok(Reply::no_content())
             }
         }

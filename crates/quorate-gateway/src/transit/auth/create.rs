@@ -2,6 +2,7 @@
 
 use super::{
     Caller,
+    binding::Binding,
     terms::{DURATION, Terms, first_given, read_duration},
     token::{Child, Kind, MAX_TEXT, Secret, Token},
 };
@@ -28,7 +29,12 @@ impl Caller {
 
     /// Creates a token as `auth/token/create` asks. Only a token from the file can create one that
     /// is periodic or an orphan, as only Vault's root can.
-    pub(super) fn create_child(&self, body: &Value, is_orphan: bool) -> Result<Self, Failure> {
+    pub(super) fn create_child(
+        &self,
+        body: &Value,
+        is_orphan: bool,
+        store: Binding,
+    ) -> Result<Self, Failure> {
         let fields = Fields::new(body)?;
         let parent = self.issued.as_ref().map(|(token, _)| token);
         refuse_limits(body, parent.is_none())?;
@@ -72,7 +78,7 @@ impl Caller {
         let token = Token {
             child: Some(child),
             is_narrowed: self.is_narrowed() || is_only_default(&body["policies"]),
-            ..Token::new(self.origin.clone(), terms, now())
+            ..Token::new(self.origin.clone(), terms, store, now())
         };
         Self::issue(token, self.secret.clone())
     }

@@ -3,14 +3,17 @@
 //! `OWNER.ID.lease` has a token's end after its last renewal. `OWNER.ID.revoked` is a record of its
 //! own, so that no concurrent renewal can replace it. Both begin with the time until which they
 //! matter. Nothing is cached: each request sees what any gateway has acknowledged.
+//!
+//! A token's records are read and written only in the store that it names. That is the gateway's own,
+//! or a folder that it has used before.
 
-use super::{now, token::Token, unauthenticated};
+use super::{binding::Binding, now, token::Token, unauthenticated};
 use crate::{
     base::{Door, Failure, FailureKind, StartError},
     timing::{LEDGER_MARGIN, TOKEN_CLOCK_SKEW},
 };
 use quorate_host::{durable, sync};
-use quorate_records::{Change, Error, Kind, Missing, Store, other_places};
+use quorate_records::{Change, Error, Kind, Lineage, Missing, Store, other_places};
 use quorate_sdk::Millis;
 use std::{
     collections::{HashMap, HashSet},
@@ -23,6 +26,10 @@ use tokio::sync::OnceCell;
 /// The records of tokens.
 pub(super) struct Ledger {
     store: Store,
+    /// Read once, since a store refuses to answer under another head.
+    lineage: OnceCell<Lineage>,
+    /// The gateway's earlier folders, which still serve the tokens that name them.
+    earlier: Vec<(Store, Lineage)>,
     /// The other default folders, whose records the store must have before any token passes.
     former: Vec<Store>,
     /// The records that the gateway's other folders had at its start. The store gets them too.
@@ -88,17 +95,52 @@ impl Ledger {
         dirs.retain(|dir| dir.exists() && store.location().path() != Some(dir));
         let open = |dir: PathBuf| Store::new(dir.into(), Missing::Ignore, None, None);
         let former = dirs.into_iter().map(open).collect::<Result<_, _>>();
-        let elsewhere = read_elsewhere(door, &store).await;
-        Ok(Self { elsewhere, ..Self::new(store, former.map_err(StartError::config)?) })
+        let former: Vec<Store> = former.map_err(StartError::config)?;
+        let (mut earlier, elsewhere) = read_elsewhere(door, &store).await;
+        for folder in &former {
+            earlier.retain(|(marked, _)| marked.location().path() != folder.location().path());
+            earlier.extend(folder.lineage().await.ok().map(|lineage| (folder.clone(), lineage)));
+        }
+        Ok(Self { earlier, elsewhere, ..Self::new(store, former) })
     }
 
     fn new(store: Store, former: Vec<Store>) -> Self {
-        let (elsewhere, adopted, counts) = Default::default();
-        Self { store, former, elsewhere, adopted, counts }
+        let (lineage, earlier, elsewhere, adopted, counts) = Default::default();
+        Self { store, lineage, earlier, former, elsewhere, adopted, counts }
     }
 
-    /// Adds what the store lacks of the former folders, once. Otherwise a new place would bring
-    /// revoked tokens back.
+    /// Returns what a new token says about its store.
+    pub(super) async fn binding(&self) -> Result<Binding, Failure> {
+        Ok(Binding::new(&self.lineage().await.map_err(unreadable)?))
+    }
+
+    async fn lineage(&self) -> Result<Lineage, Error> {
+        if let Some(lineage) = self.lineage.get() {
+            return Ok(lineage.clone());
+        }
+        let lineage = match self.store.lineage().await {
+            Err(Error::Uncreated(_)) => Lineage::default(),
+            lineage => lineage?,
+        };
+        // A folder without a head may still get one.
+        if !lineage.ids.is_empty() {
+            let _ = self.lineage.set(lineage.clone());
+        }
+        Ok(lineage)
+    }
+
+    /// Returns the stores with a token's records. Only a token that names none can have several.
+    async fn stores(&self, token: &Token) -> Result<Vec<&Store>, Failure> {
+        if token.store.fits(&self.lineage().await.map_err(unreadable)?) {
+            return Ok(vec![&self.store]);
+        }
+        let fitting = self.earlier.iter().filter(|(_, lineage)| token.store.fits(lineage));
+        let stores: Vec<_> = fitting.map(|(store, _)| store).collect();
+        if stores.is_empty() { Err(unauthenticated(OTHER_STORE)) } else { Ok(stores) }
+    }
+
+    /// Adds what the store lacks of the former folders, once. A token can fit both, if one is a copy
+    /// of the other, or if it names no store.
     pub(super) async fn adopt_former(&self, now: Millis) -> Result<(), Error> {
         let adopt = || async {
             self.adopt(&self.elsewhere).await?;
@@ -129,25 +171,27 @@ impl Ledger {
 
     async fn find(
         &self,
+        token: &Token,
         names: &[&str],
         now: Millis,
-    ) -> Result<Vec<quorate_records::Record>, Error> {
-        let own = async {
-            self.adopt_former(now).await?;
-            self.store.get_all(names).await
-        };
-        match own.await {
-            // Nothing was ever acknowledged here, so only the former folders can have a record.
-            Err(Error::Uncreated(_)) => {
-                let asked = self.elsewhere.iter().filter(|record| names.contains(&&*record.name));
-                let mut records: Vec<_> = asked.cloned().collect();
-                for former in &self.former {
-                    records.extend(former.get_all(names).await?);
+    ) -> Result<Vec<quorate_records::Record>, Failure> {
+        let mut records = Vec::new();
+        for store in self.stores(token).await? {
+            let read = async {
+                if std::ptr::eq(store, &raw const self.store) {
+                    self.adopt_former(now).await?;
                 }
-                Ok(records)
+                store.get_all(names).await
+            };
+            match read.await {
+                // Nothing was ever acknowledged here.
+                Err(Error::Uncreated(_)) => {}
+                found => records.extend(found.map_err(unreadable)?),
             }
-            records => records,
         }
+        // Of two leases, the shorter counts.
+        records.sort_by_cached_key(|record| parse(&record.value).map(|record| record.end));
+        Ok(records)
     }
 
     /// Returns the end of a token, or says why it or one of its ancestors has ended.
@@ -161,7 +205,7 @@ impl Ledger {
         let names: Vec<String> =
             ids.flat_map(|id| [REVOKED, LEASE].map(|kind| name(token, id, kind))).collect();
         let asked: Vec<&str> = names.iter().map(String::as_str).collect();
-        let records = self.find(&asked, now).await.map_err(unreadable)?;
+        let records = self.find(token, &asked, now).await?;
         let end = |id: u64, first_end: Millis, which: &str| -> Result<Millis, Failure> {
             let find = |kind| records.iter().find(|record| record.name == name(token, id, kind));
             if find(REVOKED).is_some() {
@@ -212,6 +256,19 @@ impl Ledger {
     }
 
     async fn write(&self, token: &Token, kind: &str, record: Record) -> Result<(), Failure> {
+        for store in self.stores(token).await? {
+            self.write_to(store, token, kind, record).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_to(
+        &self,
+        store: &Store,
+        token: &Token,
+        kind: &str,
+        record: Record,
+    ) -> Result<(), Failure> {
         let name = name(token, token.id, kind);
         let failed = |error| match error {
             Error::Away(_) => Failure::from(error),
@@ -222,7 +279,7 @@ impl Ledger {
                 Failure::new(FailureKind::Internal, reason)
             }
         };
-        let stored = self.store.get(&name).await.map_err(failed)?;
+        let stored = store.get(&name).await.map_err(failed)?;
         if stored.is_none() {
             // A stolen token can create any number of children, which must not block its revocation.
             let limit = if token.ancestors().is_empty() { MAX_RECORDS } else { MAX_RECORDS / 2 };
@@ -240,7 +297,7 @@ impl Ledger {
         // A former folder's copy of a longer lease must not outlast the record that replaces it.
         let kept = stored.as_deref().and_then(parse).map_or(Millis(0), |old| old.keep_until);
         let text = format!("{} {}\n", record.keep_until.max(kept).0, record.end.0);
-        self.store.write(&[Change::put(name, text)]).await.map_err(failed)
+        store.write(&[Change::put(name, text)]).await.map_err(failed)
     }
 }
 
@@ -256,34 +313,40 @@ async fn lost_in_home(door: &Door) -> Result<Option<Store>, StartError> {
     Ok(matches!(store.check().await, Err(Error::Lost(_))).then_some(store))
 }
 
-/// Reads the records in the other places that have a marker, such as an earlier `--token-dir`.
+/// Opens the other places that have a marker, such as an earlier `--token-dir`, and reads their records.
 /// Those may belong to other doors, so none can stop the gateway. Of two leases, the shorter counts.
-async fn read_elsewhere(door: &Door, own: &Store) -> Vec<quorate_records::Record> {
+async fn read_elsewhere(
+    door: &Door,
+    own: &Store,
+) -> (Vec<(Store, Lineage)>, Vec<quorate_records::Record>) {
     let states = [door.home_path(""), door.state_path("")];
     let mut places = HashMap::new();
     for state in &states {
         places.extend(other_places(state, own.location()).into_iter().map(|place| (place, state)));
     }
-    let mut found = Vec::new();
+    let (mut stores, mut found) = (Vec::new(), Vec::new());
     for (place, state) in places {
         let read = async {
             let dir = Some(PathBuf::from(&place)).filter(|dir| dir.is_absolute())?;
             let store = Store::new(dir.into(), Missing::Refuse, Some(state), None).ok()?;
-            store.changes(Kind::Tokens, None).await.ok()
+            let (_, records) = store.changes(Kind::Tokens, None).await.ok()?;
+            Some((store.lineage().await.ok()?, store, records))
         };
-        let Some((_, records)) = read.await else {
+        let Some((mut lineage, store, records)) = read.await else {
             tracing::warn!(
                 store = place,
-                "cannot read another store that has a marker in stores/: tokens that were revoked \
-                 only there are valid here"
+                "cannot read another store that has a marker in stores/: tokens that name it are refused"
             );
             continue;
         };
+        // An old folder of secrets or objects knows nothing of revocations.
+        lineage.has_unnamed_tokens &= !records.is_empty();
+        stores.push((store, lineage));
         found.extend(live(&records, now()));
     }
     found.sort_by_cached_key(|it| (it.name.clone(), parse(&it.value).map(|record| record.end)));
     found.dedup_by(|later, first| later.name == first.name);
-    found
+    (stores, found)
 }
 
 fn live(records: &[quorate_records::Record], now: Millis) -> Vec<quorate_records::Record> {
@@ -331,6 +394,8 @@ fn unreadable(error: impl std::fmt::Display) -> Failure {
 }
 
 const DEFAULT: &str = "transit-tokens";
+const OTHER_STORE: &str = "it was issued with another store, so this gateway cannot tell whether it \
+                           was revoked: log in again, and let replicas share a --store";
 const LEASE: &str = "lease";
 const REVOKED: &str = "revoked";
 /// Records of one role or listed token, so that none can fill the disk.
@@ -348,7 +413,10 @@ mod tests {
 
     use std::{fs, path::Path};
 
+    /// Returns a ledger in a store that 0.1 has made.
     fn ledger_in(dir: &Path) -> Ledger {
+        let head = format!(r#"{{"format":1,"id":"{}"}}"#, "0".repeat(32));
+        fs::write(dir.join(quorate_records::HEAD), head).unwrap();
         let store = Store::new(dir.to_owned().into(), Missing::Adopt, None, None);
         Ledger::new(store.unwrap(), Vec::new())
     }
@@ -356,7 +424,8 @@ mod tests {
     const START: Millis = Millis(1_800_000_000_000);
 
     fn token(name: &str) -> Token {
-        Token::new(Origin::new(Method::AppRole, name), Terms::from_role(60, 0, 0).unwrap(), START)
+        let terms = Terms::from_role(60, 0, 0).unwrap();
+        Token::new(Origin::new(Method::AppRole, name), terms, Binding::Unnamed, START)
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 use super::{
     Authenticator, Caller, approle,
     mounts::{MAX_PATH, Mount, Proof, Role},
+    terms::Terms,
     token::{Method, Origin, Secret, Token},
     unauthenticated,
 };
@@ -30,7 +31,7 @@ impl Authenticator {
         peer: &Peer,
     ) -> Result<Caller, Failure> {
         let mounts = self.mounts.as_ref().map(SecretFile::current).unwrap_or_default();
-        let (token, secret) = match mounts.get(path) {
+        let (origin, terms, secret) = match mounts.get(path) {
             None => self.approle_login(path, fields)?,
             Some(mount) => {
                 let (role, subject) = self.verify(mount, fields, peer).await?;
@@ -42,14 +43,18 @@ impl Authenticator {
                 };
                 let key = self.keys.as_ref().and_then(|file| file.current().first().cloned());
                 let no_key = || Failure::new(FailureKind::Internal, "--token-key-file is invalid");
-                (Token::new(origin, role.terms, now()), key.ok_or_else(no_key)?)
+                (origin, role.terms, key.ok_or_else(no_key)?)
             }
         };
-        name_caller(token.origin.to_string());
-        Caller::issue(token, secret)
+        name_caller(origin.to_string());
+        Caller::issue(Token::new(origin, terms, self.ledger.binding().await?, now()), secret)
     }
 
-    fn approle_login(&self, path: &str, fields: Fields<'_>) -> Result<(Token, Secret), Failure> {
+    fn approle_login(
+        &self,
+        path: &str,
+        fields: Fields<'_>,
+    ) -> Result<(Origin, Terms, Secret), Failure> {
         let role_id = fields.text("role_id")?;
         let roles = self.roles.as_ref().filter(|_| role_id.is_some() || path == "approle");
         let Some(roles) = roles.filter(|_| path.len() <= MAX_PATH).map(SecretFile::current) else {
@@ -63,7 +68,7 @@ impl Authenticator {
         let role = approle::find(&roles, role_id.unwrap_or_default(), secret_id)
             .ok_or_else(|| unauthenticated("invalid role or secret ID"))?;
         let origin = Origin { path: path.into(), ..Origin::new(Method::AppRole, &role.name) };
-        Ok((Token::new(origin, role.terms, now()), role.secret()))
+        Ok((origin, role.terms, role.secret()))
     }
 
     /// Returns the role of a caller, and its own name.

@@ -4,10 +4,7 @@
 //! an engine, and none to another token.
 
 use super::{Authenticator, Caller, token::Method};
-use crate::{
-    base::{Failure, FailureKind},
-    transit::reply::Reply,
-};
+use crate::base::{Failure, FailureKind};
 use http::HeaderMap;
 
 impl Authenticator {
@@ -18,21 +15,12 @@ impl Authenticator {
         operation: &'static str,
     ) -> Result<Caller, Failure> {
         let caller = self.admit(headers, operation).await?;
-        if self.is_strict && caller.is_narrowed() {
+        if caller.is_narrowed() {
             let failure = Failure::new(FailureKind::Denied, ONLY_ITSELF);
             self.door.refuse(operation, &failure);
             return Err(failure);
         }
         Ok(caller)
-    }
-
-    /// Warns if a new token has more rights than its creator has asked for.
-    pub(super) fn warn_of_rights(&self, child: &Caller, mut reply: Reply) -> Reply {
-        if !self.is_strict && child.is_narrowed() {
-            tracing::warn!(caller = %child.origin, "{NOT_NARROWED}");
-            reply.warn(NOT_NARROWED);
-        }
-        reply
     }
 }
 
@@ -55,9 +43,7 @@ impl Caller {
     }
 }
 
-const ONLY_ITSELF: &str =
-    "a token with the policy default alone can only look up, renew and revoke itself";
-const NOT_NARROWED: &str = "a token with the policy default has all rights of its parent: \
-                            start the gateway with --strict-tokens to end them";
+const ONLY_ITSELF: &str = "a token with the policy default alone can only look up, renew and revoke \
+                           itself: create a token without `policies` to give it its parent's rights";
 const NOT_OWN: &str =
     "an accessor serves its own token, that token's ancestors, and the tokens of --token-file";

@@ -5,7 +5,7 @@
 //! Whoever knows the secret can make tokens of that origin, and gains nothing by it. An accessor
 //! has the same content after another prefix, and so another MAC. This format is our own.
 
-use super::terms::Terms;
+use super::{binding::Binding, terms::Terms};
 use crate::base::secrets_equal;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use hmac::{Hmac, KeyInit, Mac};
@@ -32,6 +32,9 @@ pub(super) struct Token {
     /// Whether this token or an ancestor was created with the policy `default` alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_narrowed: bool,
+    /// The store that has its renewals and its revocation, and those of its ancestors.
+    #[serde(default, skip_serializing_if = "Binding::is_unnamed")]
+    pub(super) store: Binding,
 }
 
 /// The credential from which a token descends.
@@ -79,10 +82,10 @@ pub(super) enum Kind {
 }
 
 impl Token {
-    pub(super) fn new(origin: Origin, terms: Terms, now: Millis) -> Self {
+    pub(super) fn new(origin: Origin, terms: Terms, store: Binding, now: Millis) -> Self {
         // Ids are not secret. They only must differ among the live tokens of one origin.
         let id = rand::random();
-        Self { origin, id, issued_at: now.0, terms, child: None, is_narrowed: false }
+        Self { origin, id, issued_at: now.0, terms, child: None, is_narrowed: false, store }
     }
 
     /// Returns the token of a text, with the one among its origin's secrets that authenticates it.
@@ -189,7 +192,8 @@ mod tests {
     #[test]
     fn changed_tokens_and_accessors_are_refused() {
         let terms = Terms::from_role(0, 0, 0).unwrap();
-        let token = Token::new(Origin::new(Method::AppRole, "web"), terms, Millis(7));
+        let store = Binding::Id("a".into());
+        let token = Token::new(Origin::new(Method::AppRole, "web"), terms, store, Millis(7));
         let text = token.text(Kind::Token, SECRET);
         assert_eq!(read(&text, Kind::Token), Some(token.clone()));
         for mutant in text_mutants(&text).filter(|mutant| *mutant != *text) {
@@ -207,6 +211,8 @@ mod tests {
             hdCI6NywidGVybXMiOnsidHRsIjo2MCwibWF4X3R0bCI6MCwiaXNfcGVyaW9kaWMiOnRydWUsImlzX3JlbmV\
             3YWJsZSI6dHJ1ZX19.3486b09f1a577b377125d720aadf0807a140893c002557cc832cc01c881f0d00";
         let token = read(text, Kind::Token).unwrap();
+        assert_eq!(token.store, Binding::Unnamed);
+        assert_eq!(*token.text(Kind::Token, SECRET), text);
         assert_eq!(
             (token.origin.to_string(), token.first_end()),
             ("role web".into(), Millis(60_007))

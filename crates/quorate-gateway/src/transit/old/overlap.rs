@@ -1,12 +1,43 @@
-//! The warning that a key's version is not above the old key's.
+//! The rule that a key's version is above the old key's.
 //!
-//! Both servers write `vault:vN:`. Programs that rewrap by that number, such as Vault's own seal,
-//! would keep their old ciphertexts, and lose them with the old server.
+//! Both servers write `vault:vN:`. Otherwise programs that rewrap by that number, such as Vault's own
+//! seal, would keep their old ciphertexts, and lose them with the old server.
 
-use super::OldKey;
-use crate::{base::refuse_oaep, timing::VERSION_WARNING};
+use super::{OldKey, OldKeys};
+use crate::{
+    base::{Failure, FailureKind, note_doubt, refuse_oaep},
+    timing::VERSION_WARNING,
+    transit::{KeyRequest, catalog::Source, route::KeyOperation},
+};
 use quorate_sdk::{Key, KeyName, KeyVersion};
 use std::sync::{Arc, atomic::Ordering};
+
+impl OldKeys {
+    /// Refuses the requests from which programs learn the newest version, while that is too low.
+    /// Decryptions lose nothing, and rotations are the remedy.
+    pub(in crate::transit) async fn refuse_overlap(
+        &self,
+        operation: KeyOperation,
+        request: &KeyRequest<'_>,
+    ) -> Result<(), Failure> {
+        use KeyOperation::{DataKey, Encrypt, Read, Rewrap};
+        if !matches!(operation, Read | Encrypt | Rewrap | DataKey { .. }) {
+            return Ok(());
+        }
+        let entry = request.find(Source::Cache).await?.filter(|entry| !entry.is_oaep());
+        let Some(entry) = entry else { return Ok(()) };
+        let Some(old_key) = self.get(entry.key.name()).filter(|key| !key.is_overlap_allowed) else {
+            return Ok(());
+        };
+        // Otherwise the first requests after a start would pass unchecked.
+        old_key.first_look.get_or_init(|| old_key.look(entry.key.name())).await;
+        let Some(reason) = old_key.overlap(&entry.key) else { return Ok(()) };
+        // The cache may lack a rotation.
+        note_doubt(FailureKind::Disabled);
+        // After a 400, callers would give their data up.
+        Err(Failure::new(FailureKind::Unavailable, reason))
+    }
+}
 
 impl OldKey {
     /// Notes the version of a ciphertext that the old server has opened.
@@ -14,38 +45,45 @@ impl OldKey {
         self.newest.fetch_max(version.get(), Ordering::Relaxed);
     }
 
-    /// Returns the warning for the newest version of the key, unless that is above all known old ones.
-    pub(in crate::transit) fn overlap(&self, key: &Key) -> Option<String> {
+    /// Compares the versions again and again, since either key may rotate.
+    pub(super) async fn watch(self: Arc<Self>, name: KeyName) {
+        self.first_look.get_or_init(|| self.look(&name)).await;
+        loop {
+            // A mistyped name would count nothing, which looks like the end of the move. So would an
+            // RSA-OAEP key: the old server's ciphertexts look like its own, and never go there.
+            let found = self.door.backend().key(name.as_str()).await;
+            match found.and_then(|key| refuse_oaep(&key).map(|()| self.overlap(&key))) {
+                Ok(Some(error)) if !self.is_overlap_allowed => {
+                    tracing::warn!(key = %name, error, "old and new versions overlap")
+                }
+                Ok(_) => {}
+                Err(error) => tracing::warn!(key = %name, %error, "cannot use a key of --old-key"),
+            }
+            tokio::time::sleep(VERSION_WARNING).await;
+            self.look(&name).await;
+        }
+    }
+
+    /// Asks the old server for its newest version.
+    async fn look(&self, name: &KeyName) {
+        match self.endpoint.newest_version().await {
+            Ok(version) => self.note_version(version),
+            Err(error) => tracing::warn!(key = %name, error, "{UNKNOWN}"),
+        }
+    }
+
+    /// Returns the fault of the key's newest version, unless that is above all known old ones.
+    fn overlap(&self, key: &Key) -> Option<String> {
         let (name, own, old) =
             (key.name(), key.version().get(), self.newest.load(Ordering::Relaxed));
         (own <= old).then(|| {
             format!(
                 "key {name} has version {own}, which is not above version {old} at the old server: \
-                 programs that rewrap by version will keep old ciphertexts, and lose them with that \
-                 server; repeat `quorate key rotate {name}` until the version is above {old}"
+                 programs that rewrap by version would keep old ciphertexts, and lose them with that \
+                 server; repeat `quorate key rotate {name}` until the version is above {old}, or if \
+                 they rewrap every value, give --allow-version-overlap {name}"
             )
         })
-    }
-
-    /// Compares the versions again and again, since either key may rotate.
-    pub(super) async fn watch(self: Arc<Self>, name: KeyName) {
-        loop {
-            match self.endpoint.newest_version().await {
-                Ok(version) => self.note_version(version),
-                Err(error) => tracing::warn!(key = %name, error, "{UNKNOWN}"),
-            }
-            // A mistyped name would count nothing, which looks like the end of the move. So would an
-            // RSA-OAEP key: the old server's ciphertexts look like its own, and never go there.
-            let found = self.door.backend().key(name.as_str()).await;
-            match found.and_then(|key| refuse_oaep(&key).map(|()| self.overlap(&key))) {
-                Ok(None) => {}
-                Ok(Some(error)) => {
-                    tracing::warn!(key = %name, error, "old and new versions overlap")
-                }
-                Err(error) => tracing::warn!(key = %name, %error, "cannot use a key of --old-key"),
-            }
-            tokio::time::sleep(VERSION_WARNING).await;
-        }
     }
 }
 
