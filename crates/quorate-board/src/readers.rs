@@ -10,7 +10,7 @@ use quorate_types::{CodecError, GroupMember, Hash, Millis, Part, Reader, Writer}
 /// The most readers.
 pub const MAX_READERS: usize = 64;
 
-/// Names all readers. The latest confirmed rule counts. Coordinators obey it; nodes only keep it.
+/// Names all readers. The latest confirmed rule counts. Coordinators obey it, and nodes for their logs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rule(pub Vec<GroupMember>);
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 /// The time that `who-owns` gives a search of the logs. It then reports the other facts alone.
 pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The time that `ca crl` gives a search of the logs. It then signs with a warning, since verifiers
-/// refuse every certificate once the last list has expired.
-pub(crate) const LIST_SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that `ca crl` gives a search of the logs. It then refuses, so this is enough to scan
+/// millions of entries, back to the key's creation.
+pub(crate) const LIST_SEARCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Limit on fetching a newer roster to resolve node names. It is short because the home's roster is
 /// a good fallback, and the command itself reports silent parties.

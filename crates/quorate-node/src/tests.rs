@@ -49,6 +49,7 @@ mod rotations;
 mod salvage;
 mod seatings;
 mod share_proofs;
+mod sight;
 mod sign;
 mod sim;
 mod states;

@@ -2,8 +2,8 @@
 //!
 //! Every entry is verified: its client has signed the request, and a fresh checkpoint of its node
 //! includes it. The entries of one request become one [`Use`], whose [`Coverage`] shows whether as
-//! many nodes have logged it as the key needs. Operators read all uses. A client reads its own, and
-//! those that one of its grants would have permitted.
+//! many nodes have logged it as the key needs. Operators and named readers read all uses. Any other
+//! client must select its own with [`UseFilter::client`], or the nodes refuse the query.
 //!
 //! ```no_run
 //! # async fn example(client: quorate_sdk::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -55,11 +55,11 @@ use logs::Logs;
 use quorate_crypto::PublicKey;
 use quorate_types::{
     KeyName, Member, Millis, Operation, VerifiedOrder,
-    uses::{MAX_PAGE, UseSelection},
+    uses::{LIST_NUMBER_CLAIM, MAX_PAGE, UseSelection},
 };
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
-/// The conditions that a use must meet. The default selects all uses that the reader may see.
+/// The conditions that a use must meet. The default selects all uses.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct UseFilter {
@@ -83,6 +83,9 @@ pub struct UseFilter {
     /// Adds the uses of wrap keys to those of `operation`. Nodes get the same request for wrapping and
     /// for unwrapping, so each such use may be a decryption.
     pub with_wraps: bool,
+    /// Selects only the granted requests to sign a revocation list, without their digests. Every signer
+    /// of `key` may read these, whichever client made them.
+    pub only_lists: bool,
     /// Copies of logs that [`Client::uses`] and [`Client::find_uses`] read beside the nodes. Not a stable
     /// interface.
     #[doc(hidden)]
@@ -97,6 +100,11 @@ impl UseFilter {
         self.operation.is_none_or(|wanted| logged == Some(wanted) || is_wrap)
             && self.outcome.is_none_or(|outcome| used.outcome() == outcome)
             && self.has_client_of(used)
+            && (!self.only_lists
+                || used
+                    .request
+                    .as_ref()
+                    .is_some_and(|r| r.claims.pairs().contains_key(LIST_NUMBER_CLAIM)))
     }
 
     fn has_client_of(&self, used: &Use) -> bool {
@@ -140,6 +148,22 @@ impl Client {
         Ok(Uses::new(self, selection, filter, Some(from)))
     }
 
+    /// Returns whether the nodes show this identity the uses of other clients: it is an operator or a
+    /// named reader.
+    ///
+    /// # Errors
+    /// [`Error::Party`] if no node answers.
+    pub async fn reads_all_uses(&self) -> Result<bool, Error> {
+        if self.cluster().roster().is_operator(&self.identity()) {
+            return Ok(true);
+        }
+        let selection = self.selection(&UseFilter::default()).await?;
+        match Logs::new(self, selection).probe().await {
+            Err(error) if error.is_denied() => Ok(false),
+            probed => probed.map(|()| true),
+        }
+    }
+
     /// Returns the cursor at the present end of all logs.
     ///
     /// # Errors
@@ -156,6 +180,7 @@ impl Client {
     pub async fn last_uses(&self, filter: &UseFilter, count: usize) -> Result<UseList, Error> {
         let count = count.min(MAX_PAGE);
         let mut logs = Logs::new(self, self.selection(filter).await?);
+        logs.only_lists = filter.only_lists;
         logs.add_former();
         let mut uses = logs.newest(count, filter).await?;
         // Each log has supplied its own newest uses, so together they can exceed `count`.

@@ -127,7 +127,7 @@ fn canaries_and_legal_processes_reach_the_auditor() {
     (1..=3).for_each(|node| appoint_and_sign(&cluster, node));
     assert_eq!(ok(&cluster.client(&legal, &ciphertext)), "secret");
     statement_verifies_only_unchanged(&cluster);
-    narrow_grant_reports_its_gap(&cluster);
+    client_is_told_of_its_gap(&cluster);
 
     // Node 1 misses the withdrawal and goes on answering, as a seized node would.
     cluster.kill(1);
@@ -199,12 +199,10 @@ fn node_that_misses_a_second_appointment_for_good_asks_for_a_third() {
     assert_eq!(state(), "valid");
 }
 
-fn narrow_grant_reports_its_gap(cluster: &Cluster) {
-    let gap = "operators see all";
-    assert!(!ok(&run(cluster, "client", "who-owns demo")).contains(gap));
-    ok(&operator(cluster, &format!("client add {}", keygen(cluster, "tenant"))));
-    ok(&operator(cluster, "key grant demo --client tenant --context tenant=a"));
-    assert_has(&ok(&run(cluster, "tenant", "who-owns demo")), gap);
+fn client_is_told_of_its_gap(cluster: &Cluster) {
+    let gap = "only this client's own requests are shown";
+    assert!(!ok(&operator(cluster, "who-owns demo")).contains(gap));
+    assert_has(&ok(&run(cluster, "client", "who-owns demo")), gap);
 }
 
 /// Creates a home with a new identity, and returns its `NAME=KEY`.

@@ -6,11 +6,13 @@ mod find;
 mod following;
 mod hostile;
 pub(crate) mod measure;
+mod privacy;
 mod relay;
+mod revocation_lists;
 mod tail;
 mod trail;
 
-use quorate_client::{Claims, Client, EncryptionContext, IdentityKey, KeyVersion};
+use quorate_client::{Claims, Client, EncryptionContext, Home, IdentityKey, KeyVersion};
 use quorate_node::{Config, kek};
 use quorate_tests::{Cluster, json, ok, stderr};
 use serde_json::{Value, json};
@@ -25,9 +27,10 @@ async fn honest_use_raises_no_alarm() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
     ok(&run(&cluster, "operator-1", "key create release --purpose sign --client client"));
+    name_readers(&cluster, &["client"]);
     use_with_journal(&cluster).await;
     filters_select_uses(&cluster);
-    owners_see_only_what_their_grants_cover(&cluster);
+    other_clients_are_found_by_reconciliation(&cluster);
     skewed_clocks_split_no_use(&cluster);
 
     ok(&run(
@@ -83,7 +86,10 @@ fn query_for_decryptions_names_clients_and_includes_wrap_keys() {
     assert!(stderr(&text).contains("2 uses of wrap keys that may have"), "{}", stderr(&text));
     let events = ok(&run(&cluster, "operator-1", "audit export --operation decrypt --format cef"));
     assert_eq!(events.matches(" duser=client").count(), 3, "{events}");
-    assert_eq!(query(&cluster, "client", "--key ids")[0]["client_name"], Value::Null);
+    assert_eq!(
+        query(&cluster, "client", "--key ids --client client")[0]["client_name"],
+        Value::Null
+    );
 }
 
 /// Several processes share a journal, which also has the records of nonce draws.
@@ -160,7 +166,7 @@ fn filters_select_uses(cluster: &Cluster) {
     assert!(stderr(&mistyped).contains("no key has the name idz"), "{}", stderr(&mistyped));
 }
 
-fn owners_see_only_what_their_grants_cover(cluster: &Cluster) {
+fn other_clients_are_found_by_reconciliation(cluster: &Cluster) {
     let (home, roster) = (cluster.home("tenant"), cluster.home("operator-1").join("roster.json"));
     let keygen = [
         "client",
@@ -184,18 +190,8 @@ fn owners_see_only_what_their_grants_cover(cluster: &Cluster) {
             "derive --key ids --key-version 1 --encoding hex --context tenant=a",
         ));
     }
-    for filter in ["", "--direct", "--key ids"] {
-        let uses = query(cluster, "tenant", filter);
-        assert_eq!(
-            uses.iter().map(|used| &used["context"]["tenant"]).collect::<Vec<_>>(),
-            ["a", "a"]
-        );
-    }
-    assert!(
-        is_denied("audit query --key release") && is_denied("audit query --key release --direct")
-    );
     ok(&run(cluster, "operator-1", "key ungrant ids --client tenant"));
-    assert_eq!(query(cluster, "tenant", "").len(), 1, "only its own request remains");
+    assert_eq!(query(cluster, "tenant", "").len(), 1, "its own request stays visible");
 
     assert!(is_denied("derive --key ids --key-version 1 --encoding hex"));
     let report = ending(5, &run(cluster, "client", "--output json audit reconcile"));
@@ -215,6 +211,18 @@ fn skewed_clocks_split_no_use(cluster: &Cluster) {
     assert!(after.len() == 1 && after[0]["coverage"] == "quorum", "{after:?}");
     let before = query(cluster, "client", &format!("--key ids --until {time}"));
     assert!(before.iter().all(|other| other["id"] != used["id"]));
+}
+
+/// Lets the clients of these homes, and no others, read all requests.
+fn name_readers(cluster: &Cluster, homes: &[&str]) {
+    let mut text = format!("authoritative = false\n[rules]\nreaders = {homes:?}\n[clients]\n");
+    for home in homes {
+        let identity = Home::open(cluster.home(home)).unwrap().identity(None).unwrap().public();
+        text += &format!("{home} = \"{identity}\"\n");
+    }
+    let file = cluster.home("readers.toml");
+    fs::write(&file, text).unwrap();
+    ok(&cluster.operator(&["apply", file.to_str().unwrap(), "--yes"]));
 }
 
 fn identity(cluster: &Cluster, node: u16) -> IdentityKey {

@@ -15,7 +15,6 @@ use crate::{
 use quorate_client::{
     Error,
     admin::internal::{Backups, KeyBackups},
-    audit::UseFilter,
     custody::KeyCustody,
 };
 use quorate_types::{
@@ -25,13 +24,16 @@ use serde_json::{Value, json};
 
 pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Error> {
     let client = sources.operator.client();
-    let mut filter = UseFilter::default();
-    filter.key = Some(name.clone());
+    let last = async {
+        let mut filter = uses::visible_uses(client).await?;
+        filter.key = Some(name.clone());
+        Ok::<_, Error>((client.last_uses(&filter, LAST_USES).await?, filter.client.is_some()))
+    };
     // The lookups are independent, so they run concurrently.
     let (custody, state, last, backups, rule) = tokio::join!(
         client.custody(name.as_str()),
         client.key_state(name.as_str()),
-        client.last_uses(&filter, LAST_USES),
+        Box::pin(last),
         Box::pin(Backups::read_signed(&sources.operator, &[])),
         Box::pin(client.owner_rule_among(&|_| true)),
     );
@@ -51,7 +53,8 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
     let exposure = Exposure::new(cluster.roster(), &public.committee);
     // Nodes of an earlier release cannot search their logs, and the rest is still worth showing.
     let last = match last {
-        Ok(last) => json!({
+        Ok((last, only_own)) => json!({
+            "only_own": only_own,
             "recent": uses::list_json(&last.uses, sources.orders.value().as_deref()),
             "unread": uses::unread_json(&last.unread),
             "departed": last.departed.map(|logs| logs.to_string()),

@@ -21,6 +21,8 @@ use std::{
 #[derive(Default)]
 pub(super) struct Follower {
     stream: Option<Uses>,
+    /// Selects all uses, or this client's if it may see no others.
+    filter: UseFilter,
     window: Window,
     counted: Counted,
     /// The times of uses from before the start that have no verdict yet. The stream lacks them.
@@ -44,6 +46,7 @@ pub(super) struct Window {
     departed_before: Option<String>,
     /// Those that have left since, and have not been read to their end.
     departed: Option<String>,
+    only_own: bool,
     /// Whether the logs have entries that are not read yet.
     pub(super) is_behind: bool,
 }
@@ -55,17 +58,19 @@ impl Follower {
             Some(stream) => stream,
             // The first call loads the recent past and opens the stream.
             None => {
-                let any_use = UseFilter::default();
+                self.filter = visible_uses(client).await?;
+                self.window.only_own = self.filter.client.is_some();
                 // The cursor comes first, so that no use falls between the past and the stream.
                 let cursor = client.use_cursor().await?;
-                let UseList { uses: past, departed, .. } = client.last_uses(&any_use, PAST).await?;
+                let UseList { uses: past, departed, .. } =
+                    client.last_uses(&self.filter, PAST).await?;
                 self.window.departed_before = departed.map(|logs| logs.to_string());
                 self.open = past.iter().filter(|u| is_open(u)).map(|u| (u.id, u.at)).collect();
                 if let Some(oldest) = past.get(PAST - 1) {
                     self.window.activity.known_since = oldest.at;
                 }
                 self.window.add(past, &mut self.counted);
-                self.stream.insert(client.follow_uses(&any_use, &cursor).await?)
+                self.stream.insert(client.follow_uses(&self.filter, &cursor).await?)
             }
         };
         // Read a bounded number of batches. The window is behind unless the stream runs dry.
@@ -92,7 +97,7 @@ impl Follower {
         self.reviewed = Some(Instant::now());
         let Some(last) = self.open.values().max() else { return Ok(()) };
         // One search covers the time span of all open uses. Its end is exclusive.
-        let mut filter = UseFilter::default();
+        let mut filter = self.filter.clone();
         filter.since = self.open.values().min().copied();
         filter.until = Some(last.plus(1));
         let mut found = client.last_uses(&filter, PAST).await?.uses;
@@ -103,6 +108,13 @@ impl Follower {
         self.window.add(found, &mut self.counted);
         Ok(())
     }
+}
+
+/// Returns the filter for all uses that the nodes show this home.
+pub(super) async fn visible_uses(client: &Client) -> Result<UseFilter, Error> {
+    let mut filter = UseFilter::default();
+    filter.client = (!client.reads_all_uses().await?).then(|| client.identity());
+    Ok(filter)
 }
 
 fn is_open(used: &Use) -> bool {
@@ -144,6 +156,7 @@ impl Window {
             "undecided": list(&self.undecided, KEPT),
             "chart": self.activity.chart(1, &Filter::default(), orders, now()),
             "kept": KEPT, "unread": unread_json(&self.unread), "behind": self.is_behind,
+            "only_own": self.only_own,
             "departed": self.departed.as_ref().or(self.departed_before.as_ref()),
         })
     }

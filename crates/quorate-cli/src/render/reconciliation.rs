@@ -141,7 +141,8 @@ fn limits(result: &Reconciliation, cluster: &Cluster) -> Vec<String> {
     let mut limits: Vec<String> = result.unread.iter().map(uses::unread_line).collect();
     limits.extend(result.departed.iter().map(ToString::to_string));
     for key in &result.denied_keys {
-        limits.push(format!("others' uses of key {key}: the reader has no valid grant for it"));
+        limits
+            .push(format!("others' uses of key {key}: only operators and named readers see those"));
     }
     for (node, number) in &result.unchecked {
         limits.push(format!(
@@ -158,12 +159,6 @@ fn limits(result: &Reconciliation, cluster: &Cluster) -> Vec<String> {
             count(lines, "damaged line", "damaged lines"),
             path.display()
         ));
-    }
-    if !result.reads_all {
-        limits.push(
-            "others' uses outside the conditions of the reader's grants; an operator sees those"
-                .into(),
-        );
     }
     // This limit always applies, so even a clean report states it.
     limits.push("a use that every node which took part has concealed".into());

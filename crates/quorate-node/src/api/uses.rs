@@ -1,4 +1,4 @@
-//! The service through which operators and the owners of keys read uses.
+//! The service through which operators, readers and clients read uses.
 
 use super::Api;
 use crate::views::uses;

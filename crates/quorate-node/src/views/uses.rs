@@ -21,10 +21,10 @@ use quorate_store::Store;
 use quorate_types::{
     ChainId, Format, KeyName, Millis, SignedOrder,
     terms::Terms,
-    uses::{MAX_PAGE, PAGE_BYTES, UsePage, UseQuery},
+    uses::{MAX_CLOCK_WINDOW, MAX_PAGE, PAGE_BYTES, UsePage, UseQuery},
 };
 use search::Hits;
-use sight::Sight;
+use sight::{Answer, Sight};
 
 /// Returns the page for a query. Blocks, so it must not run on an async thread.
 pub(crate) fn read(
@@ -35,24 +35,38 @@ pub(crate) fn read(
     let local = &*core.local;
     let query = authenticate(local, peer, request)?;
     // The reader who signed determines the visible entries, not the coordinator that relays.
-    let mut sight = Sight::new(core, query.reader, &request.statements)?;
+    let sight = Sight::new(core, query.reader, &request.statements)?;
     let mut former = query.former().map(|prefix| former_log(core, prefix)).transpose()?;
     let mut orders = Vec::new();
     if let Some(key) = &query.selection.key {
         // A former identity may have served a key that was destroyed before this one's time.
         if former.is_none() || !sight.owns(key)? {
-            admit_key(local, &mut sight, key)?;
+            admit_key(local, &sight, key)?;
         }
         if query.with_orders {
             orders = committee_orders(&*local.store, key, query.selection.until)
                 .map_err(|e| e.fault(local))?;
         }
     }
+    let answer = sight.answer(&query, request.refuses_partial)?;
+    if answer == Answer::Refusal {
+        return Err(sight::refusal(&query.reader));
+    }
     // The time comes first, so the tree has every entry that was durable by then.
     let at = local.now().wall;
     let head = former.as_ref().map_or_else(|| tree::head(&core.log), |log| Ok(log.head))?;
-    let Hits { entries, rest, unseen_until } =
-        search::run(core, former.as_mut(), &query, &mut sight, head.size)?;
+    let only_lists = query.wants_lists() || answer == Answer::ListsOnly;
+    let Hits { entries, rest, mut unseen_until } =
+        search::run(core, former.as_mut(), &query, only_lists, head.size)?;
+    if answer == Answer::ListsOnly {
+        // With no list left to show, the refusal can give the reason. That of a search by
+        // identifiers would end the reader's whole pass.
+        if entries.is_empty() && rest.is_empty() && query.selection.ids.is_empty() {
+            return Err(sight::refusal(&query.reader));
+        }
+        // This is the only mark of an incomplete page that such a reader knows.
+        unseen_until = Some(at.plus(MAX_CLOCK_WINDOW));
+    }
     let indices: Vec<u64> = entries.iter().map(|entry| entry.index).collect();
     let proof = match &mut former {
         _ if indices.is_empty() => Vec::new(),
@@ -119,7 +133,7 @@ fn authenticate(
 }
 
 /// Refuses an unknown key and a key of others. An empty page would imply that nobody has used it.
-fn admit_key(local: &Local, sight: &mut Sight<'_>, key: &KeyName) -> Result<(), Fault> {
+fn admit_key(local: &Local, sight: &Sight<'_>, key: &KeyName) -> Result<(), Fault> {
     let store = &*local.store;
     // A destroyed key counts as existing, since its uses are still in the log.
     let exists = records::head(store, &ChainId::Key(key.clone()))

@@ -16,10 +16,7 @@ impl Operator {
     /// Returns a replay with the requests that this home may see. It cannot fail, but says what it
     /// lacks. Not a stable interface.
     #[doc(hidden)]
-    pub async fn replay(&self, mut replay: Replay) -> Replay {
-        if !self.cluster().roster().is_operator(&self.identity().public()) {
-            replay.gaps.insert("only operators see the requests of all clients".into());
-        }
+    pub async fn replay(&self, replay: Replay) -> Replay {
         let (searches, shared) = (replay.searches(), Mutex::new(replay));
         join_all(searches.iter().map(|search| async {
             let mut reached = None;

@@ -68,8 +68,6 @@ pub enum Doubt {
     Unusable,
     /// The ciphertext belongs to another cluster, or to a key that the filter excludes.
     OtherKey,
-    /// The reader is no operator, and sees only some uses.
-    PartialView,
     /// A log could not be read completely.
     Unread,
     /// A node has left the cluster with its log.
@@ -149,7 +147,6 @@ impl Client {
         // With `t − 1` hostile nodes, any single log may be the only one that shows a use.
         let doubts = [
             (!search.found.unread.is_empty()).then_some(Doubt::Unread),
-            (!cluster.roster().is_operator(&self.identity())).then_some(Doubt::PartialView),
             (is_uncovered || has_lost_log(&uses.logs, filter.since)).then_some(Doubt::DepartedNode),
         ];
         Ok(search.finish(&doubts.into_iter().flatten().collect::<Vec<_>>()))

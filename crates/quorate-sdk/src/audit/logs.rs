@@ -52,6 +52,8 @@ pub(super) struct Logs {
     pub(super) client: Client,
     pub(super) cluster: Arc<Cluster>,
     pub(super) selection: UseSelection,
+    /// Whether the nodes are asked only for the requests that sign revocation lists.
+    pub(super) only_lists: bool,
     logs: Vec<Log>,
     /// The archives and disks that are read beside the nodes.
     pub(super) copied: Option<Pass>,
@@ -96,6 +98,7 @@ impl Logs {
             client: client.clone(),
             cluster,
             selection,
+            only_lists: false,
             logs,
             copied: None,
             verifier,
@@ -194,6 +197,7 @@ impl Logs {
     /// former logs that the follower has yet to finish.
     pub(super) fn resume(&mut self, positions: &[(PublicKey, u64)]) {
         let before = mem::replace(self, Self::new(&self.client, self.selection.clone()));
+        self.only_lists = before.only_lists;
         // If every log has failed, there is no other to delay, and all are tried again at once.
         let has_others = before.logs.iter().any(|log| log.failure.is_none());
         let of_period = self.former_of_period();
@@ -338,6 +342,17 @@ impl Logs {
         }
     }
 
+    /// Fails unless a node answers queries with this selection.
+    pub(super) async fn probe(mut self) -> Result<(), Error> {
+        self.read(|_, query| {
+            // Every client may ask for an empty range. A log begins with an entry that is no use.
+            query.indices = 0..1;
+            true
+        })
+        .await;
+        self.require_any()
+    }
+
     /// Returns the cursor at the end of all logs.
     pub(super) async fn end(mut self) -> Result<UseCursor, Error> {
         self.read(|_, query| {
@@ -402,6 +417,7 @@ impl Logs {
                 ..Log::new(log.node)
             });
             let mut search = Self { logs: logs.collect(), ..Self::new(&self.client, selection) };
+            search.only_lists = self.only_lists;
             search.add_former();
             while search.horizon().is_some() {
                 search
@@ -430,6 +446,9 @@ impl Logs {
         let mut calls = Vec::new();
         for log in self.logs.iter_mut().filter(|log| log.is_open()) {
             let mut query = page::query(client, self.selection.clone(), log.rest.clone(), MAX_PAGE);
+            if self.only_lists {
+                query.nonce[8..16].copy_from_slice(&UseQuery::WANTS_LISTS);
+            }
             if log.keeper.is_some() {
                 query.ask_for_former(&log.node.identity);
             }

@@ -48,7 +48,7 @@ impl Client {
             comparison.compare(start..next.min(end)).await?;
             start = next;
         }
-        comparison.note_denied_keys().await?;
+        comparison.require_keys().await?;
         Ok(Reconciliation { damaged: comparison.journals.damaged(), ..comparison.report })
     }
 }
@@ -81,12 +81,14 @@ impl<'a> Comparison<'a> {
             return Err(Error::Invalid(text.into()));
         };
         let now = (client.0.clock)();
+        let reads_all = client.reads_all_uses().await?;
         let report = Reconciliation {
+            denied_keys: if reads_all { [].into() } else { keys.clone() },
             since,
             until: scope.until.map_or(now, |until| until.min(now)),
             keys,
             clients: journals.clients.clone(),
-            reads_all: cluster.roster().is_operator(&client.identity()),
+            reads_all,
             ..Reconciliation::default()
         };
         Ok(Self { client, scope, journals, report, lost: Vec::new() })
@@ -108,6 +110,7 @@ impl<'a> Comparison<'a> {
         let mut selection = UseSelection::default();
         // A query names at most one key. For more, read all and let `concerns` filter.
         selection.key = self.report.keys.first().filter(|_| self.scope.keys.len() == 1).cloned();
+        selection.client = (!self.report.reads_all).then(|| self.client.identity());
         selection.since = Some(period.start);
         selection.until = Some(period.end);
         let mut uses = Uses::new(self.client, selection, &super::UseFilter::default(), None);
@@ -189,7 +192,7 @@ impl<'a> Comparison<'a> {
         for mut record in records {
             let used = found.get(&record.request);
             self.report.confirmed += used.map_or(0, |used| remove_logged(&mut record, used));
-            // An honest node withholds the entries that the reader may not see.
+            // A client has asked only for its own entries.
             let is_visible =
                 self.report.reads_all || record.client == self.client.identity() || used.is_some();
             let JournalRecord { request, at, key, operation, answers, .. } = record;
@@ -219,19 +222,15 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Finds the keys that a search over all keys skips silently, and names that no key has.
-    async fn note_denied_keys(&mut self) -> Result<(), Error> {
-        if self.report.reads_all && self.scope.keys.is_empty() {
-            return Ok(());
-        }
-        for key in &self.report.keys {
+    /// Fails for a name in the scope that no key has, which a search over all keys would not notice.
+    async fn require_keys(&self) -> Result<(), Error> {
+        for key in self.report.keys.iter().filter(|_| !self.scope.keys.is_empty()) {
             let mut selection = UseSelection::default();
             selection.key = Some(key.clone());
-            // The cursor is not needed. This query only shows whether nodes refuse the key.
+            // The cursor is not needed. This query only shows whether nodes know the key.
             match Logs::new(self.client, selection).end().await {
-                Err(error) if error.is_denied() => {
-                    self.report.denied_keys.insert(key.clone());
-                }
+                // The key is among the denied ones.
+                Err(error) if error.is_denied() && !self.report.reads_all => {}
                 other => drop(other?),
             }
         }

@@ -20,7 +20,7 @@ pub struct Reconciliation {
     pub keys: BTreeSet<KeyName>,
     /// The clients that wrote the journals, each with the time of its first record.
     pub clients: BTreeMap<PublicKey, Millis>,
-    /// True if the reader is an operator. Nodes show a client only the uses that its grants cover.
+    /// True for an operator or a named reader. Nodes show any other client only its own requests.
     pub reads_all: bool,
     /// The number of requests in the journals.
     pub requests: u64,

@@ -55,6 +55,7 @@ impl Uses {
         let departed =
             Departed::find(&client.cluster(), selection.since, selection.until, positions, &[]);
         let mut logs = Logs::new(client, selection);
+        logs.only_lists = filter.only_lists;
         if from.is_none() {
             logs.add_former();
             logs.copied = filter.copies.as_ref().map(Pass::new);

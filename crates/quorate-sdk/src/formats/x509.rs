@@ -35,9 +35,7 @@ pub use read::MAX_FILE;
 pub use renewal::Renewal;
 pub use request::Request;
 pub use revocation::{RevocationList, Revoked};
-pub use revocation_file::MAX_LIST;
-#[doc(hidden)]
-pub use revocation_file::Scope;
+pub use revocation_file::{MAX_LIST, Scope};
 pub use signer::QuorumKey;
 pub use summary::Summary;
 

@@ -32,6 +32,8 @@ pub const MAX_CLOCK_WINDOW: u64 = 300_000;
 pub const MAX_CURSOR_USES: usize = 60_000;
 /// The prefix of the claims that state a legal process.
 pub const LEGAL_PREFIX: &str = "legal.";
+/// The claim that marks a request to sign a revocation list, and states the list's number.
+pub const LIST_NUMBER_CLAIM: &str = "crl.number";
 
 /// The marker in a query's nonce that asks for a former identity's log.
 const FORMER: &[u8] = b"old1";
@@ -92,6 +94,16 @@ impl LoggedUse {
             }
             _ => None,
         }
+    }
+
+    /// Returns whether the node has granted a request to sign a revocation list.
+    #[must_use]
+    pub fn signs_list(&self) -> bool {
+        matches!(self.decision, Decision::Granted(_))
+            && self.request.as_ref().is_some_and(|request| {
+                matches!(request.head.operation, Operation::Sign | Operation::SignDigest)
+                    && request.claims.pairs().contains_key(LIST_NUMBER_CLAIM)
+            })
     }
 
     /// Returns the tally that this entry of the log of `node` is, if it is one.
@@ -199,6 +211,16 @@ impl UseQuery {
     /// The second eight bytes of the nonce of a reader who wants each use with its
     /// [digests](crate::log::digests). An earlier reader would blame the node for such entries.
     pub const WANTS_DIGESTS: [u8; 8] = *b"digests1";
+
+    /// The same eight bytes, for a reader who wants only the requests that
+    /// [sign revocation lists](LoggedUse::signs_list). An earlier node sends other uses too.
+    pub const WANTS_LISTS: [u8; 8] = *b"revlist1";
+
+    /// Returns whether the reader asks only for the requests that sign revocation lists.
+    #[must_use]
+    pub fn wants_lists(&self) -> bool {
+        self.nonce[8..16] == Self::WANTS_LISTS
+    }
 
     /// Returns whether the page may contain the digests that precede its uses.
     #[must_use]

@@ -34,7 +34,7 @@ async fn files_are_traced_to_their_uses() {
     let doubts = |cluster: &Cluster, line| find(6, cluster, line)["items"][0]["doubts"].to_string();
     assert_eq!(doubts(&cluster, "operator --key ids unsigned"), r#"["blinded"]"#);
     assert_eq!(doubts(&cluster, "operator --key volumes unread"), r#"["other_key"]"#);
-    assert_eq!(doubts(&cluster, "client unread"), r#"["partial_view"]"#);
+    assert_eq!(shell(&cluster, "client audit find unread").status.code(), Some(3));
     cluster.kill(3);
     assert_eq!(doubts(&cluster, "operator unread"), r#"["unread_log"]"#);
     assert_eq!(find(0, &cluster, "operator --key p256 ecdsa")["unread"][0]["node"], 3);
@@ -50,7 +50,7 @@ async fn ciphertexts_are_found(cluster: &Cluster, client: &Client) {
         client datakey --key volumes --wrapped-only --out wrapped
         client decrypt --jsonl --in wrapped";
     ok(&shell(cluster, script));
-    let found = find(0, cluster, "client read wrapped");
+    let found = find(0, cluster, "client --client client read wrapped");
     assert_eq!(found["items"][0]["uses"][0]["client"], client.identity().to_string());
     assert_eq!([&found["items"][0]["total"], &found["items"][1]["total"]], [1, 2], "{found}");
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Exports and watches continue from their cursors, through outages of every party.
 
 use super::{
-    SETTLED, query,
+    SETTLED, name_readers, query,
     relay::{Relay, derive},
     run,
 };
@@ -24,6 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 async fn followers_miss_no_use_through_outages() {
     let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
+    name_readers(&cluster, &["client"]);
     export_resumes(&mut cluster).await;
     program_gets_every_use(&mut cluster);
     webhook_is_asked_again(&cluster);

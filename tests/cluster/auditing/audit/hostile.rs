@@ -1,7 +1,7 @@
 //! Nodes 1 and 2 of a committee with `t = 3` are hostile, and so is the coordinator.
 
 use super::{
-    SETTLED, ending, identity, query,
+    SETTLED, ending, identity, name_readers, query,
     relay::{Relay, derive},
     run, totals,
 };
@@ -25,6 +25,7 @@ use std::{fs, process::Command, sync::OnceLock};
 async fn hidden_and_stolen_uses_are_attributed() {
     let mut cluster = Cluster::of(5).threshold(3).clocks().start();
     ok(&run(&cluster, "operator-1", "key create ids --purpose derive --client client"));
+    name_readers(&cluster, &["client"]);
     let journals = [cluster.home("first"), cluster.home("second")];
     let relay = |cluster: &Cluster| Relay::new(cluster, &[1, 2, 3]);
     assert!(derive(relay(&cluster).client(&cluster).journal(&journals[0]), "honest").await);

@@ -54,10 +54,10 @@ async fn measure(days: u64) {
         format!("--key key-0 --since 2024-01-{} --until 2024-01-{}", days / 2 + 1, days / 2 + 2);
     for _ in 1..days.min(5) {
         let begun = Instant::now();
-        let text = ok(&run(&cluster, "client", &format!("audit query {filter}")));
+        let text = ok(&run(&cluster, "operator-1", &format!("audit query {filter}")));
         println!("{} uses in {:?}", text.lines().count(), begun.elapsed());
     }
-    let uses = query(&cluster, "client", &filter);
+    let uses = query(&cluster, "operator-1", &filter);
     assert_eq!(uses.len() as u64, PER_DAY / KEYS);
     assert!(uses.is_sorted_by_key(|used| used["at"].as_u64()));
     assert_eq!([&uses[0]["coverage"], &uses[1]["coverage"]], ["below_threshold", "quorum"]);

@@ -55,8 +55,9 @@ fn name_selects_all_identities() {
         let clients: Vec<_> = uses.iter().map(|used| used["client"].as_str().unwrap()).collect();
         assert_eq!(clients, expected, "{filter}");
     }
-    let restricted = run(cluster, "client", "audit query --client client").stderr;
-    assert!(String::from_utf8_lossy(&restricted).contains("only operators see all uses"));
+    assert_eq!(run(cluster, "client", "audit query --client shop").status.code(), Some(3));
+    let future = run(cluster, OPERATOR, "audit query --since 2999-01-01");
+    assert_eq!(future.status.code(), Some(2), "{}", stderr(&future));
 }
 
 #[test]

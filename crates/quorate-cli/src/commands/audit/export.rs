@@ -17,7 +17,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{
-    audit::{Uncovered, UseCursor},
+    audit::{Departed, Uncovered, UseCursor},
     ordering::feed::{Feed, Gap},
 };
 use quorate_types::Millis;
@@ -131,7 +131,7 @@ pub(crate) async fn run(cx: &Context, args: &AuditExport) -> Result<(), Failure>
             until.plus(1000).to_string().replace(' ', "T")
         ));
     }
-    let may_be_cut = filter.copies.is_some() && uses.departed().is_some_and(|d| d.may_hide_uses());
+    let may_be_cut = uses.departed().is_some_and(Departed::may_hide_uses);
     let lacking = match (unread.is_empty(), has_orders) {
         _ if may_be_cut || uncovered.iter().any(Uncovered::may_hide_uses) => {
             "the export has uncovered periods"

@@ -2,7 +2,7 @@
 
 use crate::{
     commands::order::history::identities,
-    context::{Context, require_operator},
+    context::Context,
     error::Failure,
     io::output::{Output, tell},
     render::period,
@@ -13,7 +13,7 @@ use quorate_client::{
     Client, Operator, PublicKey,
     audit::{Coverage, Outcome, Use, UseFilter},
 };
-use quorate_types::{KeyName, Millis, Operation};
+use quorate_types::{KeyName, Millis, Operation, uses::MAX_CLOCK_WINDOW};
 
 #[derive(Debug, Clone, Args)]
 #[non_exhaustive]
@@ -58,12 +58,6 @@ pub(super) async fn open(
     // Names are in the orders, of which a client sees those about its keys.
     let operator = cx.operator()?;
     filter.clients = identities(&operator, name).await?;
-    // A reader knows every name, and could take an empty result for an all-clear.
-    if require_operator(&operator).is_err() {
-        tell(
-            "warning: only operators see all uses; this home sees those that its own grants cover",
-        );
-    }
     Ok((operator.client().clone(), filter))
 }
 
@@ -105,10 +99,11 @@ fn conditions(args: &AuditFilter, until: Option<Millis>) -> Result<UseFilter, Fa
             "--until must be after --since; a date means the start of that day",
         ));
     }
-    if let Some(since) = args.since.filter(|since| *since > now()) {
-        tell(format_args!(
-            "warning: --since {since} is in the future; a time without an offset is in UTC"
-        ));
+    // No log has such uses, and an empty result would read as an all-clear.
+    if let Some(since) = args.since.filter(|since| *since > now().plus(MAX_CLOCK_WINDOW)) {
+        return Err(Failure::usage(format!(
+            "--since {since} is in the future; a time without an offset is in UTC"
+        )));
     }
     let mut filter = UseFilter::default();
     filter.key.clone_from(&args.key);

@@ -324,9 +324,6 @@ const fn explain(doubt: Doubt) -> (&'static str, &'static str) {
         Doubt::OtherKey => {
             ("other_key", "a ciphertext is of another cluster, or of another key than --key")
         }
-        Doubt::PartialView => {
-            ("partial_view", "a client sees only some uses; an operator sees all")
-        }
         Doubt::Unread => {
             ("unread_log", "a log that was not read may be the only one that shows a use")
         }

@@ -36,7 +36,7 @@ pub struct AuditQuery {
     #[arg(long, short = 'n', value_name = "N", conflicts_with = "flagged")]
     #[arg(value_parser = value_parser!(u16).range(1..=1000))]
     pub last: Option<u16>,
-    /// Exit with code 6 if a request is flagged or undecided, a log is unread, or several are gone
+    /// Exit with code 6 also if a request is flagged or undecided, or a single log is unread
     #[arg(long)]
     pub check: bool,
     /// Also read the logs in this archive, old disk or directory of such (repeat); no cluster needs
@@ -53,15 +53,29 @@ fn claim(text: &str) -> Result<(String, String), &'static str> {
 /// Prints the uses that match, oldest first.
 ///
 /// # Errors
-/// Fails if no log can be read, if a node has signed something false, or if `--check` finds a
-/// problem.
+/// Fails if no log can be read, if a node has signed something false, if the list may lack whole
+/// uses, or if `--check` finds a problem.
 pub(crate) async fn run(cx: &Context, args: &AuditQuery) -> Result<(), Failure> {
     let (client, mut filter) = filter::open(cx, &args.filter, args.until).await?;
     filter::tell_period(cx, &filter);
+    let only_own = only_browses(args) && !client.reads_all_uses().await?;
+    if only_own {
+        filter.client = Some(client.identity());
+        tell("requests: only this client's own; operators and named readers see all");
+    }
     filter.copies = copies::open(&client, &args.from).await?;
     let (names, output) = (Names::new(cx, &client)?, cx.output);
-    let mut listing =
-        Listing { args, names, output, shown: 0, wraps: 0, flagged: 0, undecided: 0, counted: 0 };
+    let mut listing = Listing {
+        args,
+        names,
+        output,
+        only_own,
+        shown: 0,
+        wraps: 0,
+        flagged: 0,
+        undecided: 0,
+        counted: 0,
+    };
     if let Some(count) = args.last {
         let mut last = client.last_uses(&filter, count.into()).await?;
         // The SDK returns the newest use first.
@@ -76,6 +90,13 @@ pub(crate) async fn run(cx: &Context, args: &AuditQuery) -> Result<(), Failure> 
         listing.add(&batch, client.cluster().roster())?;
     }
     listing.finish(&uses.unread(), uses.departed(), filter.copies.as_deref(), &uses.uncovered())
+}
+
+/// Returns whether the command only browses. A client then gets its own requests. A question about a
+/// key or a client, and a search for trouble, must be answered in full or refused.
+fn only_browses(args: &AuditQuery) -> bool {
+    let AuditFilter { key, client, legal, flagged, .. } = &args.filter;
+    key.is_none() && client.is_none() && args.from.is_empty() && !(*legal || *flagged || args.check)
 }
 
 /// Warns of all that was not read, and fails if a node has signed something false or a copy is altered.
@@ -104,6 +125,8 @@ struct Listing<'a> {
     args: &'a AuditQuery,
     names: Names,
     output: Output,
+    /// Whether the command has selected the requests of this home's client by itself.
+    only_own: bool,
     shown: u64,
     /// The uses of wrap keys among those shown.
     wraps: u64,
@@ -147,7 +170,7 @@ impl Listing<'_> {
         copied: Option<&LogCopies>,
         uncovered: &[Uncovered],
     ) -> Result<(), Failure> {
-        let Self { shown, flagged, undecided, counted, .. } = self;
+        let Self { only_own, shown, flagged, undecided, counted, .. } = self;
         let mut summary = format!(
             "{}, {flagged} below the threshold, {undecided} undecided, {} unread",
             count(shown, "use", "uses"),
@@ -171,7 +194,7 @@ impl Listing<'_> {
             let more =
                 more.fold(String::new(), |all, (name, value)| format!("{all},\"{name}\":{value}"));
             print(&format!(
-                "{lead}],\"flagged\":{flagged},\"undecided\":{undecided},\"counted\":{counted},\"unread\":{logs},\"departed\":{gone}{more}}}\n"
+                "{lead}],\"only_own\":{only_own},\"flagged\":{flagged},\"undecided\":{undecided},\"counted\":{counted},\"unread\":{logs},\"departed\":{gone}{more}}}\n"
             ))?;
         }
         if self.wraps > 0 && self.args.filter.operation == Some(Operation::Decrypt) {
@@ -182,11 +205,12 @@ impl Listing<'_> {
             ));
         }
         warn(unread, departed, copied, uncovered)?;
-        // An unread log could hide a use, so it fails the check too.
-        let is_partial = !unread.is_empty()
-            || departed.is_some_and(Departed::may_hide_uses)
-            || uncovered.iter().any(Uncovered::may_hide_uses);
-        if self.args.check && (flagged + undecided > 0 || is_partial) {
+        // No key has a threshold below two, so the other logs show each use that one log has.
+        let missing = unread.len() + departed.map_or(0, |logs| logs.nodes.len());
+        let may_lack_uses = missing >= 2 || uncovered.iter().any(Uncovered::may_hide_uses);
+        // An unread log could be the only honest one, so it fails the check too.
+        let has_findings = flagged + undecided > 0 || !unread.is_empty();
+        if may_lack_uses || (self.args.check && has_findings) {
             return Err(Failure::with_code(code::ATTENTION, summary));
         }
         if self.output == Output::Text {

@@ -176,11 +176,9 @@ async fn root(cx: &Context, args: &CaRoot) -> Result<(), Failure> {
     profile.permitted_domains.clone_from(&args.permit);
     let records = Records::for_issuing(cx, &args.place, client, key).await?;
     let certificate = client.self_signed_certificate(key, &profile, context).await?;
-    if let Some(records) = &records {
-        records.mark_origin().await?;
-    }
+    records.mark_origin().await?;
     warn_of_presignatures(client, key).await;
-    signer.hand_out(cx, &certificate, records).await
+    signer.hand_out(cx, &certificate, Some(records)).await
 }
 
 /// Warns if nodes keep presignatures of an authority's key. An unknown state gives no warning.
@@ -246,7 +244,7 @@ async fn issue(cx: &Context, args: &CaIssue) -> Result<(), Failure> {
     let records = Records::for_issuing(cx, &args.place, client, key).await?;
     let certificate =
         client.issue_certificate(key, &authority, &request, &profile, context).await?;
-    signer.hand_out(cx, &certificate, records).await
+    signer.hand_out(cx, &certificate, Some(records)).await
 }
 
 fn profile(holder: &Holder) -> Result<Profile, Failure> {

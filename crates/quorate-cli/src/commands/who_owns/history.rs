@@ -1,13 +1,13 @@
 //! A key's last uses and legal processes, from the nodes' logs.
 
 use super::sections::party;
-use crate::{io::output::count, render, time::now, timing::HISTORY_TIMEOUT};
+use crate::{io::output::count, render, timing::HISTORY_TIMEOUT};
 use quorate_client::{
     Client,
     audit::{Coverage, Outcome, Use, UseFilter},
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{Grantee, KeyCustody, LegalProcess, Millis};
+use quorate_types::{KeyCustody, LegalProcess, Millis};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -38,12 +38,16 @@ impl History {
     pub(super) async fn read(client: &Client, custody: &KeyCustody, count: usize) -> Self {
         let mut filter = UseFilter::default();
         filter.key = Some(custody.name().clone());
+        // If the nodes do not say, the searches ask for everything, and report why that fails.
+        let reads_all = tokio::time::timeout(HISTORY_TIMEOUT, client.reads_all_uses()).await;
+        let only_own = matches!(reads_all, Ok(Ok(false)));
+        filter.client = only_own.then(|| client.identity());
         let mut legal = filter.clone();
         legal.legal = true;
         let (mut uses, mut legal) =
             tokio::join!(search(client, &filter, count), search(client, &legal, MAX_LEGAL));
-        // Nodes filter silently, so "none found" alone would be a false assurance.
-        if !reads_all(client, custody) {
+        // "None found" alone would be a false assurance.
+        if only_own {
             for listing in [&mut uses, &mut legal] {
                 listing.gaps.push(NARROWED.into());
             }
@@ -75,21 +79,6 @@ impl History {
             "gaps": { "last_uses": self.uses.gaps, "legal_processes": self.legal.gaps },
         })
     }
-}
-
-/// Returns whether nodes certainly show this client every use. Its groups are not known here.
-fn reads_all(client: &Client, custody: &KeyCustody) -> bool {
-    let identity = client.identity();
-    let access = custody.access();
-    // Look for a direct, unexpired grant without any condition.
-    let is_unconditional = access.grants.iter().any(|grant| {
-        matches!(&grant.to, Grantee::Client { client, .. } if *client == identity)
-            && grant.until.is_none_or(|until| until > now())
-            && grant.operations.is_empty()
-            && grant.required.is_empty()
-            && grant.claims.is_empty()
-    });
-    is_unconditional || custody.cluster.roster().is_operator(&identity)
 }
 
 async fn search(client: &Client, filter: &UseFilter, limit: usize) -> Listing {
@@ -191,6 +180,6 @@ impl Process {
 }
 
 const NARROWED: &str =
-    "only requests that this client's grants permit are shown; operators see all";
+    "only this client's own requests are shown; operators and named readers see all";
 /// The most requests under a legal process that are read.
 const MAX_LEGAL: usize = 1000;

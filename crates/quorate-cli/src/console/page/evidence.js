@@ -50,12 +50,16 @@ export function warnings({ roster, feeds }) {
   ];
 }
 
+export function ownRequestsOnly(onlyOwn) {
+  return onlyOwn && h("p.notice.warn", "Only this client's own requests are shown. Operators and named readers see all.");
+}
+
 const OUTCOMES = [["", "Any outcome"], ["refused", "Refused"], ["granted", "Granted"]];
 const PERIODS = [["1", "Last hour"], ["6", "Last 6 hours"], ["24", "Last 24 hours"]];
 
 export function uses(state, found, parameters) {
   const feed = state.feeds.uses;
-  const { below = [], undecided = [], unread = [], departed, behind } = feed.data ?? {};
+  const { below = [], undecided = [], unread = [], departed, behind, only_own: onlyOwn } = feed.data ?? {};
   const { recent, refused = [], searched, chart: counts } = found.data ?? {};
   const onlyRefused = parameters.get("outcome") === "refused";
   const isFiltered = parameters.get("q") || parameters.get("outcome");
@@ -64,6 +68,7 @@ export function uses(state, found, parameters) {
   const allRefusals = new URLSearchParams({ ...Object.fromEntries(parameters), outcome: "refused" });
   return [
     heading("Requests", "A node logs each request before it answers. New requests appear here as they are logged."),
+    ownRequestsOnly(onlyOwn),
     below.length > 0 && card(
       { id: "below", title: "Below the threshold", trust: verified(), feeds: [feed] },
       empty("Either the request failed half-way, or other nodes answered it without logging. Ask the client."),

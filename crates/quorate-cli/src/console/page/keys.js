@@ -1,7 +1,7 @@
 // The list of keys, which the program searches and pages, and the view of one key.
 
 import { h } from "./dom.js";
-import { unreadLogs, usesTable } from "./evidence.js";
+import { ownRequestsOnly, unreadLogs, usesTable } from "./evidence.js";
 import {
   card, count, custodians, empty, freezesOn, frozen, heading, isCurrent, keyLink, lag, link, note, number, pairs,
   place, reported, search, status, table, time, utc, verified,
@@ -88,7 +88,11 @@ export function key(state, feed, parameters) {
     section(
       "last",
       "Latest requests",
-      error ? lag({ state: "failed", error }) : [unreadLogs(state.roster, unread, departed), usesTable(state, "last", recent)],
+      error ? lag({ state: "failed", error }) : [
+        ownRequestsOnly(key.uses.only_own),
+        unreadLogs(state.roster, unread, departed),
+        usesTable(state, "last", recent),
+      ],
     ),
   ];
 }

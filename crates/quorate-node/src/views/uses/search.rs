@@ -1,6 +1,6 @@
 //! Finds the entries of one page, in the store and in the archive.
 
-use super::{digests::Digests, sight::Sight};
+use super::digests::Digests;
 use crate::{
     archive::{Searched, former::FormerLog},
     core::Core,
@@ -38,7 +38,7 @@ pub(super) fn run(
     core: &Core,
     mut former: Option<&mut FormerLog>,
     query: &UseQuery,
-    sight: &mut Sight<'_>,
+    only_lists: bool,
     size: u64,
 ) -> Result<Hits, Fault> {
     let rest = query.indices.start..query.indices.end.min(size);
@@ -70,7 +70,8 @@ pub(super) fn run(
             candidates.reverse();
         }
         for (index, leaf) in candidates {
-            if let Some(logged) = shown(&core.local, &author, query, sight, &leaf)? {
+            let logged = selected(&core.local, &author, query, &leaf);
+            if let Some(logged) = logged.filter(|logged| !only_lists || logged.signs_list()) {
                 if query.wants_digests() {
                     let before = digests.before(former.as_deref_mut(), index, &logged)?;
                     bytes += before.iter().map(|entry| entry.leaf.len()).sum::<usize>();
@@ -174,21 +175,11 @@ fn archive_end(local: &Local, first: u64) -> Result<Millis, Fault> {
     Ok(oldest.map_or(local.now().wall, |entry| entry.at).plus(MAX_CLOCK_WINDOW))
 }
 
-/// Returns the use in a leaf, if the query selects it and the reader may see it.
-fn shown(
-    local: &Local,
-    author: &PublicKey,
-    query: &UseQuery,
-    sight: &mut Sight<'_>,
-    leaf: &[u8],
-) -> Result<Option<LoggedUse>, Fault> {
-    let entry = AuditEntry::from_bytes(leaf).ok();
-    match entry.and_then(|entry| LoggedUse::from_entry(local.fingerprint(), &entry)) {
-        Some(logged) if query.selects(&logged, author) => {
-            Ok(sight.sees(&logged)?.then_some(logged))
-        }
-        _ => Ok(None),
-    }
+/// Returns the use in a leaf, if the query selects it.
+fn selected(local: &Local, author: &PublicKey, query: &UseQuery, leaf: &[u8]) -> Option<LoggedUse> {
+    let entry = AuditEntry::from_bytes(leaf).ok()?;
+    LoggedUse::from_entry(local.fingerprint(), &entry)
+        .filter(|logged| query.selects(logged, author))
 }
 
 /// The most milliseconds between a request's issue time and its entry, under any clock window that

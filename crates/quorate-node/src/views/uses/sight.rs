@@ -1,9 +1,9 @@
-//! Decides which uses a reader may see.
+//! Decides whether a reader may see all that its query selects.
 //!
-//! An owner of a key is a client with an unexpired grant for it. It sees the requests that this
-//! grant would permit, from any client, and the key's exports. So a grant for one tenant's
-//! context shows nothing about other tenants. Every client also sees its own requests, and
-//! the tallies of its refusals.
+//! Operators and named readers see every use. A client sees its own requests and the tallies of its
+//! refusals, and a signer also sees the revocation lists that others have signed with its key. The
+//! decision depends on the query and never on the log, so a refusal reveals nothing about other
+//! clients' requests.
 
 use crate::{
     access,
@@ -11,25 +11,33 @@ use crate::{
     records::{self, Read},
     views::readers::Reader,
 };
+use quorate_board::{Section, readers};
 use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
 use quorate_types::{
-    Grantee, GroupName, KeyGrant, KeyName, KeyVersion, Millis, Operation, SetAccess,
-    uses::LoggedUse,
+    Grantee, GroupName, KeyGrant, KeyName, Operation, Purpose, SetAccess, uses::UseQuery,
 };
-use std::collections::HashMap;
 
 /// A reader's access to the log during one call.
 pub(super) struct Sight<'a> {
     core: &'a Core,
-    now: Millis,
     /// The client with the groups that issuers vouch for; `None` for a reader of everything.
     client: Option<(PublicKey, Vec<GroupName>)>,
-    grants: HashMap<KeyName, Vec<HeldGrant>>,
 }
 
-/// A grant, with its version if it comes from the order that created that version.
-type HeldGrant = (Option<KeyVersion>, KeyGrant);
+/// The answer that a query gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Answer {
+    /// All that the query asks for.
+    Whole,
+    /// The key's revocation lists, on a page that is marked as incomplete.
+    ///
+    /// `ca crl` of 0.1.4 and earlier looks for them among all uses of the key. After a refusal it
+    /// would sign, and make the certificates on those lists valid again.
+    ListsOnly,
+    /// None, since the query can select another client's request.
+    Refusal,
+}
 
 impl<'a> Sight<'a> {
     pub(super) fn new(
@@ -39,65 +47,65 @@ impl<'a> Sight<'a> {
     ) -> Result<Self, Fault> {
         let local = &*core.local;
         let client = match Reader::new(core, reader, statements).ok_or_else(Fault::stranger)? {
+            Reader::Client(client, _) if is_named_reader(core, &client)? => None,
             Reader::Client(client, vouched) => Some((client, vouched)),
             Reader::Party if local.conducts(&reader) || reader == local.me.identity => None,
             // A seized node must not learn the uses in which it took no part.
             Reader::Party => return Err(Fault::denied("nodes do not read one another's logs")),
         };
-        Ok(Self { core, now: local.now().wall, client, grants: HashMap::new() })
+        Ok(Self { core, client })
     }
 
-    pub(super) fn owns(&mut self, key: &KeyName) -> Result<bool, Fault> {
-        Ok(self.client.is_none() || !self.grants(key)?.is_empty())
+    /// Returns whether the reader may ask about a key at all.
+    pub(super) fn owns(&self, key: &KeyName) -> Result<bool, Fault> {
+        let grants = || self.grants(key).map_err(|e| e.fault(&self.core.local));
+        Ok(self.client.is_none() || !grants()?.is_empty())
     }
 
-    pub(super) fn sees(&mut self, logged: &LoggedUse) -> Result<bool, Fault> {
-        let Some((client, _)) = &self.client else { return Ok(true) };
-        let request = logged.request.as_ref();
-        if request.is_some_and(|request| request.head.client == *client) {
-            return Ok(true);
+    pub(super) fn answer(&self, query: &UseQuery, refuses_partial: bool) -> Result<Answer, Fault> {
+        let Some((client, _)) = &self.client else { return Ok(Answer::Whole) };
+        // An empty range asks only for the log's size, or for a key's orders.
+        if query.selection.client == Some(*client) || query.indices.is_empty() {
+            return Ok(Answer::Whole);
         }
-        let tally = logged.tally(&self.core.local.me.identity);
-        if tally.is_some_and(|tally| tally.party.identity() == Some(*client)) {
-            return Ok(true);
+        let Some(key) = &query.selection.key else { return Ok(Answer::Refusal) };
+        if !self.signs_with(key).map_err(|e| e.fault(&self.core.local))? {
+            return Ok(Answer::Refusal);
         }
-        let now = self.now;
-        Ok(self.grants(&logged.key)?.iter().any(|(version, grant)| {
-            version.is_none_or(|version| version == logged.version)
-                // An export has no request, and concerns every owner of the version.
-                && request.is_none_or(|r| {
-                    // Anyone who may sign must see every signature, also one over a digest.
-let operations: &[Operation] = match &r.head.operation {
-Operation::SignDigest => &[Operation::SignDigest, Operation::Sign],
-other => std::slice::from_ref(other),
-};
-operations.iter().any(|o| grant.covers(*o, &r.head.context, &r.claims, now).is_ok())
-                })
-        }))
+        if query.wants_lists() {
+            return Ok(Answer::Whole);
+        }
+        if !refuses_partial && may_be_search_for_lists(query) {
+            return Ok(Answer::ListsOnly);
+        }
+        Ok(Answer::Refusal)
     }
 
-    fn grants(&mut self, key: &KeyName) -> Result<&[HeldGrant], Fault> {
-        if !self.grants.contains_key(key) {
-            let grants = self.load(key).map_err(|e| e.fault(&self.core.local))?;
-            self.grants.insert(key.clone(), grants);
-        }
-        Ok(&self.grants[key])
+    /// A grant's context and claims do not count: any list of the key replaces all others.
+    fn signs_with(&self, key: &KeyName) -> Read<bool> {
+        let creations = records::creations(&*self.core.local.store, key)?;
+        let signs = |grant: &KeyGrant| {
+            grant.operations.is_empty()
+                || grant.operations.contains(&Operation::Sign)
+                || grant.operations.contains(&Operation::SignDigest)
+        };
+        Ok(creations.iter().any(|create| create.purpose == Purpose::Sign)
+            && self.grants(key)?.iter().any(signs))
     }
 
     /// Loads the reader's unexpired grants for a key.
-    fn load(&self, key: &KeyName) -> Read<Vec<HeldGrant>> {
+    fn grants(&self, key: &KeyName) -> Read<Vec<KeyGrant>> {
         let Some((client, vouched)) = &self.client else { return Ok(Vec::new()) };
-        let store = &*self.core.local.store;
-        // An access order covers all versions (`None`); a creation covers only its own.
+        let (store, now) = (&*self.core.local.store, self.core.local.now().wall);
         let lists = match access::held(store, key)? {
-            Some(access) => vec![(None, access)],
+            Some(access) => vec![access],
             // The issue time only distinguishes "never" from a distant end, and both lie ahead.
             None => (records::creations(store, key)?.iter())
-                .map(|create| (Some(create.version), SetAccess::initial(create, self.now)))
+                .map(|create| SetAccess::initial(create, now))
                 .collect(),
         };
         let applies = |grant: &&KeyGrant| {
-            grant.until.is_none_or(|until| self.now <= until)
+            grant.until.is_none_or(|until| now <= until)
                 && match &grant.to {
                     Grantee::Client { .. } => true,
                     Grantee::Group(group) => {
@@ -106,9 +114,32 @@ operations.iter().any(|o| grant.covers(*o, &r.head.context, &r.claims, now).is_o
                     }
                 }
         };
-        let held = lists.iter().flat_map(|(version, access)| {
-            access.grants_for(*client).filter(applies).map(|grant| (*version, grant.clone()))
-        });
-        Ok(held.collect())
+        let held = lists.iter().flat_map(|access| access.grants_for(*client).filter(applies));
+        Ok(held.cloned().collect())
     }
+}
+
+/// Returns the refusal of a query that can select another client's request.
+pub(super) fn refusal(client: &PublicKey) -> Fault {
+    Fault::denied(format!(
+        "a client reads only its own requests: select them with `--client {client}`, or have \
+         operators name this client under `readers` in the cluster's file"
+    ))
+}
+
+fn is_named_reader(core: &Core, client: &PublicKey) -> Result<bool, Fault> {
+    let sheet = core.local.sheet(Section::Cooling)?;
+    Ok(readers::in_force(&sheet).0.iter().any(|reader| reader.client == *client))
+}
+
+/// Returns whether a query has the form in which `ca crl` of 0.1.4 reads forward from a time, or
+/// then looks for further entries about what it has found.
+fn may_be_search_for_lists(query: &UseQuery) -> bool {
+    let selection = &query.selection;
+    selection.since.is_some()
+        && (selection.until.is_none() || !selection.ids.is_empty())
+        && selection.client.is_none()
+        && selection.operation.is_none()
+        && !selection.legal
+        && !query.newest_first
 }

@@ -13,7 +13,7 @@ use crate::{
     key::{Key, ecdsa},
     timing::CLOCK_SLACK_MILLIS,
 };
-use quorate_types::{EncryptionContext, Millis, signing::MAX_MESSAGE};
+use quorate_types::{EncryptionContext, Millis, signing::MAX_MESSAGE, uses::LIST_NUMBER_CLAIM};
 use rcgen::{
     CertificateRevocationListParams, Issuer, RevocationReason, RevokedCertParams, SerialNumber,
 };
@@ -66,7 +66,8 @@ impl Revoked {
 /// Revocation lists.
 impl Client {
     /// Signs a revocation list. `authority` holds the certificate of `key`. The caller keeps the
-    /// entries and the rising number.
+    /// entries and the rising number. The request states that number in the claim `crl.number`, so
+    /// that `quorate ca crl` finds the list in the nodes' logs and does not undo it.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the authority has another key, is not valid now or may not sign lists,
@@ -88,9 +89,10 @@ impl Client {
         let unsigned = params.signed_by(&Issuer::new(issuer, blank(key)?)).map_err(unwritable)?;
         let draft = Draft::new(unsigned.der()).with(LIST_ISSUER, chain.name());
         let body = draft.body();
+        let client = self.claiming_list(list.number)?;
         // Nodes get only the digest of whatever an RSA key signs.
         if body.len() <= MAX_MESSAGE || key.scheme().is_rsa() {
-            return self.sign_draft(key, LABEL, draft, context).await;
+            return client.sign_draft(key, LABEL, draft, context).await;
         }
         if !list.allows_digest || key.ecdsa_public_key().is_none() {
             return Err(invalid(format!(
@@ -102,8 +104,18 @@ impl Client {
         }
         let digest = ecdsa::digest(&body);
         let inputs = [ecdsa::Input::Digest(&digest)];
-        let (signatures, _) = self.sign_ecdsa_with_report(key, &inputs, context).await?;
+        let (signatures, _) = client.sign_ecdsa_with_report(key, &inputs, context).await?;
         Ok(Document { label: LABEL, der: draft.signed(&signatures[0].to_der()) })
+    }
+
+    fn claiming_list(&self, number: u64) -> Result<Self, Error> {
+        let mut claims = self.claims().clone();
+        if !claims.pairs().contains_key(LIST_NUMBER_CLAIM) {
+            claims = (claims.with(LIST_NUMBER_CLAIM, number.to_string())).map_err(|error| {
+                invalid(format!("the list's number cannot be claimed: {error}"))
+            })?;
+        }
+        Ok(self.with_claims(claims))
     }
 }
 

@@ -17,15 +17,11 @@ use std::collections::HashSet;
 pub const MAX_LIST: usize = 16 * 1024 * 1024;
 
 /// What a list says about revocations that it does not have. Each reason continues "the list …".
-/// Not a stable interface.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// It has all of its time.
     Complete,
     /// Other lists may have more.
-    Uncertain(&'static str),
-    /// It leaves some out.
     Partial(&'static str),
 }
 
@@ -44,11 +40,11 @@ impl RevocationList {
         }
     }
 
-    /// As [`RevocationList::parse`], also for a partial list. Not a stable interface.
+    /// As [`RevocationList::parse`], also for a partial list. The caller must then join all of the
+    /// authority's lists.
     ///
     /// # Errors
     /// As there.
-    #[doc(hidden)]
     pub fn parse_with_scope(file: &[u8], key: &VerifyingKey) -> Result<(Self, Scope), Error> {
         let (mut joined, mut scope, mut serials) = (Self::new(0), Scope::Complete, HashSet::new());
         for body in signed_bodies(file, key)? {
@@ -127,7 +123,7 @@ fn list_extensions(der: &[u8], scope: &mut Scope) -> Result<u64, &'static str> {
             }
             DELTA_INDICATOR => Scope::Partial("is a delta list, which has only the latest changes"),
             DISTRIBUTION_POINT => distribution_scope(value).ok_or(MALFORMED)?,
-            FRESHEST_CRL => Scope::Uncertain("refers to delta lists for later revocations"),
+            FRESHEST_CRL => Scope::Partial("refers to delta lists for later revocations"),
             AUTHORITY_KEY | ISSUER_NAMES => continue,
             _ if is_critical => return Err(UNKNOWN),
             _ => continue,
@@ -141,7 +137,7 @@ fn list_extensions(der: &[u8], scope: &mut Scope) -> Result<u64, &'static str> {
 fn distribution_scope(der: &[u8]) -> Option<Scope> {
     let stated = |field: &[u8]| match field {
         // Some authorities name the address in their only list, and others in each of many.
-        [0xa0, ..] => Scope::Uncertain("covers only certificates that name its distribution point"),
+        [0xa0, ..] => Scope::Partial("covers only certificates that name its distribution point"),
         // A flag that spells out its default.
         [0x81 | 0x82 | 0x84 | 0x85, 1, 0] => Scope::Complete,
         [0x83, ..] => Scope::Partial("covers only some reasons"),

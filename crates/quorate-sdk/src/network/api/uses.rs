@@ -13,7 +13,13 @@ pub(super) fn request(
     (query, signature): SignedBytes,
     statements: Vec<Vec<u8>>,
 ) -> ReadUsesRequest {
-    ReadUsesRequest { node: node.get().into(), query, signature: signature.0.to_vec(), statements }
+    ReadUsesRequest {
+        node: node.get().into(),
+        query,
+        signature: signature.0.to_vec(),
+        statements,
+        refuses_partial: true,
+    }
 }
 
 pub(super) async fn read(

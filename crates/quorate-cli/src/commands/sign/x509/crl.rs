@@ -21,6 +21,7 @@ use quorate_client::{
 };
 use serde_json::json;
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
@@ -44,7 +45,8 @@ pub struct CaCrl {
     /// Confirm that the CA has signed no list yet; not needed after `ca root` with these records
     #[arg(long)]
     first: bool,
-    /// Sign although an earlier list is partial, or the nodes have logged one that is not given
+    /// Sign although revocations may be lost: an earlier list is partial, or the nodes' logs show one
+    /// that is not given, or cannot rule one out
     #[arg(long)]
     accept_incomplete: bool,
     #[command(flatten)]
@@ -61,7 +63,10 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     let mut signer = Signer::open(cx, &args.signing).await?;
     let records = Records::find(cx, &args.place, &signer.client, &signer.key)?;
     // A list from the wrong machine would make every revoked certificate valid again.
-    let is_new = !records.are_established().await? && !args.first;
+    // An imported key may have signed lists before any root was made here.
+    let began_here =
+        records.origin().await?.is_some() && signer.key.verified().order().import().is_none();
+    let is_new = !began_here && records.last_list().await?.is_none() && !args.first;
     if is_new && earlier_files(args).is_empty() {
         return Err(Failure::usage(format!(
             "{records} records no earlier list: name the authority's records with --records, or its \
@@ -71,7 +76,8 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     let _turn = records.take_turn().await?;
     signer.output.contend(Content::Public)?;
     let Signer { client, key, context, output } = &signer;
-    let mut revocations = records.revocations().await?;
+    let own = records.revocations().await?;
+    let mut revocations = own.clone();
     let mut left = records.left_behind(cx).await?;
     left.retain(|serial, _| !revocations.contains_key(serial));
     records.revoke(&left, None).await?;
@@ -80,16 +86,22 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     let last = recorded.unwrap_or_default();
     let output_state = || replaced_file(out).map(|file| (file.len(), file.modified().ok()));
     let replaced = output_state();
-    let mut known = last.number;
+    let mut given = BTreeSet::new();
     for file in earlier_files(args) {
         let earlier = read_earlier(args, file, key)?;
-        known = known.max(earlier.number);
+        given.insert(earlier.number);
         take_over(&earlier, &records, &mut revocations).await?;
     }
-    let warning = check_logs(args, &signer, &records, &revocations, known).await?;
+    // The records' origin is no start for the search, because a root can be made again.
+    let search = logged::lists_after(client, key, recorded.map(|last| last.at), &given).await;
+    let risk = risk(&search, &records, [&own, &revocations]);
+    if let Some(Risk { finding, remedy }) = risk.as_ref().filter(|_| !args.accept_incomplete) {
+        return Err(Failure::usage(format!("{finding}: {remedy}")));
+    }
 
     let at = now();
     // The time keeps the numbers rising when the records are restored from a copy.
+    let known = given.into_iter().fold(last.number, u64::max);
     let number = at.0.max(known.saturating_add(1));
     let mut list = RevocationList::new(number);
     list.days = args.days;
@@ -98,8 +110,8 @@ pub(super) async fn run(cx: &Context, args: &CaCrl) -> Result<(), Failure> {
     list.revoked.extend(listed.map(|(serial, revocation)| revocation.to_entry(serial)));
     let client = client.with_claims(logged::claims(number, &revocations));
     let document = client.revocation_list(key, &authority, &list, context).await?;
-    if let Some(warning) = warning {
-        eprintln!("warning: {warning}");
+    if let Some(Risk { finding, .. }) = risk {
+        eprintln!("warning: {finding}");
     }
     if is_new {
         eprintln!(
@@ -145,19 +157,14 @@ fn read_earlier(args: &CaCrl, path: &Path, key: &Key) -> Result<RevocationList, 
         let json = serde_json::from_slice::<serde_json::Value>(file).unwrap_or_default();
         RevocationList::parse_with_scope(json["pem"].as_str().map_or(file, str::as_bytes), &public)
     })?;
-    let (name, cure) =
-        (path.display(), "give each of the authority's current lists with --previous");
-    match scope {
-        Scope::Partial(reason) if !args.accept_incomplete => {
-            return Err(Failure::usage(format!(
-                "{name} {reason}, and the new list would undo the other revocations: {cure}, and \
-                 then say --accept-incomplete"
-            )));
-        }
-        Scope::Uncertain(reason) if !args.accept_incomplete => {
-            eprintln!("warning: {name} {reason}: {cure}, or the new one undoes their revocations");
-        }
-        _ => {}
+    if let Scope::Partial(reason) = scope
+        && !args.accept_incomplete
+    {
+        return Err(Failure::usage(format!(
+            "{} {reason}, and the new list would undo the revocations on any other: give each of the \
+             authority's current lists with --previous, and then say --accept-incomplete",
+            path.display()
+        )));
     }
     Ok(list)
 }
@@ -183,47 +190,36 @@ async fn take_over(
     Ok(())
 }
 
-/// Refuses if nodes have signed a list above the number `known`, from other revocations. Returns a
-/// warning for the new list.
-async fn check_logs(
-    args: &CaCrl,
-    signer: &Signer,
-    records: &Records,
-    revocations: &Revocations,
-    known: u64,
-) -> Result<Option<String>, Failure> {
-    let start = match records.last_list().await? {
-        Some(last) => Some(last.at),
-        None => records.origin().await?,
-    };
-    // A number is its list's time, unless it continues those of another program.
-    let since = start.max(Some(Millis(known)).filter(|time| *time <= now())).unwrap_or_default();
-    let search = logged::search(&signer.client, &signer.key, since).await;
-    // The newest may be a failed attempt from these records, so all count. Only without any start
-    // do they reach back to earlier authorities of the key.
-    let depth = if start.is_none() && known == 0 { 1 } else { usize::MAX };
-    let mut lists = search.lists.iter().rev().take(depth);
-    let Some(list) = lists.find(|list| list.number > known && !list.is_made_from(revocations))
-    else {
-        return Ok(search.doubt.map(|doubt| {
-            format!(
-                "the nodes' logs cannot show that the records knew the last list ({doubt}): if \
-                 they were restored, sign again with the published list as --previous"
-            )
-        }));
-    };
-    let finding = format!(
-        "the nodes have signed list {} at {}, whose revocations {records} may lack",
-        list.number,
-        render::time(list.at)
-    );
-    if args.accept_incomplete {
-        return Ok(Some(finding));
+/// A reason why the new list may undo a published revocation.
+struct Risk {
+    finding: String,
+    remedy: &'static str,
+}
+
+/// Compares the logged lists with the revocations, before and after this command has added any.
+fn risk(search: &logged::Search, records: &Records, known: [&Revocations; 2]) -> Option<Risk> {
+    // The newest may be a failed attempt from these records, so all count. So does the records' own
+    // last list, which shows if they have lost an entry since.
+    let mut lists = search.lists.iter().rev();
+    if let Some(list) = lists.find(|list| !known.iter().any(|known| list.is_made_from(known))) {
+        return Some(Risk {
+            finding: format!(
+                "the nodes have signed list {} at {}, whose revocations {records} may lack",
+                list.number,
+                render::time(list.at)
+            ),
+            remedy: "give that list with --previous, or name newer records with --records; if both \
+                     are lost, say --accept-incomplete",
+        });
     }
-    Err(Failure::usage(format!(
-        "{finding}: give that list with --previous, or name newer records with --records; if both \
-         are lost, say --accept-incomplete"
-    )))
+    let doubt = search.doubt.as_ref()?;
+    Some(Risk {
+        finding: format!(
+            "the nodes' logs cannot show that the records know the last list ({doubt})"
+        ),
+        remedy: "try again once they can be read, or give the newest published list with \
+                 --previous and say --accept-incomplete",
+    })
 }
 
 /// Returns whether an entry has been on a list after its certificate's end (RFC 5280, §3.3).

@@ -9,13 +9,16 @@ use quorate_client::{
     Claims, Client, Key, Millis,
     audit::{Departed, Outcome, Use, UseFilter},
 };
+use quorate_types::uses::LIST_NUMBER_CLAIM;
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 
 /// A list that nodes were asked to sign. The attempt may have failed afterwards.
 pub(super) struct LoggedList {
     pub(super) number: u64,
     pub(super) at: Millis,
-    hash: String,
+    /// `None` for a list that was signed through the SDK.
+    hash: Option<String>,
 }
 
 /// The result of a search of the logs.
@@ -28,12 +31,38 @@ pub(super) struct Search {
 
 /// Returns the claims with which a list is signed.
 pub(super) fn claims(number: u64, revocations: &Revocations) -> Claims {
-    let pairs = [(NUMBER, number.to_string()), (REVOKED, hash(revocations, Millis(u64::MAX)))];
+    let pairs =
+        [(LIST_NUMBER_CLAIM, number.to_string()), (REVOKED, hash(revocations, Millis(u64::MAX)))];
     Claims::from_pairs(pairs).expect("they are within the limits")
 }
 
-/// Looks for lists among the uses of a key since a time.
-pub(super) async fn search(client: &Client, key: &Key, since: Millis) -> Search {
+/// Returns the logged lists that none of the `given` numbers has replaced. The search goes back to the
+/// time of the `last` list that has passed it, or else to the key's creation.
+pub(super) async fn lists_after(
+    client: &Client,
+    key: &Key,
+    last: Option<Millis>,
+    given: &BTreeSet<u64>,
+) -> Search {
+    let created = key.verified().order().order().issued_at;
+    // The operator who dated that order may have had a wrong clock.
+    let since = last.unwrap_or(Millis(created.0.saturating_sub(Millis::DAY)));
+    let Search { mut lists, mut doubt } = search(client, key, since).await;
+    // A number alone is no start: another program's can be any, and its list replaces none of these.
+    let newest = lists.iter().rfind(|list| given.contains(&list.number)).map(|list| list.at);
+    let start = newest.or(last).unwrap_or(created);
+    // What is missing in the logs may be too old to matter.
+    if doubt.is_some() && start > since {
+        let later = search(client, key, start).await;
+        doubt = later.doubt;
+        lists.extend(later.lists);
+        lists.sort_by_key(|list| list.at);
+    }
+    lists.retain(|list| Some(list.at) >= newest && !given.contains(&list.number));
+    Search { lists, doubt }
+}
+
+async fn search(client: &Client, key: &Key, since: Millis) -> Search {
     let mut lists = Vec::new();
     let reading = tokio::time::timeout(LIST_SEARCH_TIMEOUT, read(client, key, since, &mut lists));
     let doubt = match reading.await {
@@ -54,30 +83,35 @@ async fn read(
     let mut filter = UseFilter::default();
     filter.key = Some(key.name().clone());
     filter.outcome = Some(Outcome::Granted);
+    filter.only_lists = true;
     filter.since = Some(since);
     let mut uses = client.uses(&filter).await?;
     while let Some(batch) = uses.next_batch().await? {
         let own = batch.iter().filter(|used| used.version == key.version());
         lists.extend(own.filter_map(LoggedList::from_use));
     }
-    // Each signature is in `t` logs.
-    if uses.unread().len() >= usize::from(key.public().committee.threshold().get()) {
-        return Ok(Some("too few of them can be read"));
+    if uses.departed().is_some_and(Departed::may_hide_uses) {
+        return Ok(Some("several are gone"));
     }
-    Ok(uses.departed().is_some_and(Departed::may_hide_uses).then_some("several are gone"))
+    // Each signature is in `t` logs.
+    let missing = uses.unread().len() + uses.departed().map_or(0, |logs| logs.nodes.len());
+    let threshold = key.public().committee.threshold().as_usize();
+    Ok((missing >= threshold).then_some("too few of them can be read"))
 }
 
 impl LoggedList {
     fn from_use(used: &Use) -> Option<Self> {
         let claims = used.request.as_ref()?.claims.pairs();
-        let number = claims.get(NUMBER)?.parse().ok()?;
-        Some(Self { number, at: used.at, hash: claims.get(REVOKED)?.clone() })
+        let number = claims.get(LIST_NUMBER_CLAIM)?.parse().ok()?;
+        Some(Self { number, at: used.at, hash: claims.get(REVOKED).cloned() })
     }
 
     /// Returns whether it was made from these revocations, or from those that they had at its time.
     /// That holds after a failed attempt, and after a restore that has lost none.
     pub(super) fn is_made_from(&self, revocations: &Revocations) -> bool {
-        [Millis(u64::MAX), self.at].into_iter().any(|until| hash(revocations, until) == self.hash)
+        [Millis(u64::MAX), self.at]
+            .into_iter()
+            .any(|until| Some(hash(revocations, until)) == self.hash)
     }
 }
 
@@ -90,5 +124,4 @@ fn hash(revocations: &Revocations, until: Millis) -> String {
     hex::encode(&lines.finalize()[..16])
 }
 
-const NUMBER: &str = "crl.number";
 const REVOKED: &str = "crl.revoked";

@@ -131,13 +131,14 @@ impl Records {
         Ok(found)
     }
 
-    /// Opens the records for new certificates, or warns that a read-only home can keep none.
+    /// Opens the records for new certificates. One that is not recorded could not be listed, and
+    /// nobody would know to revoke it.
     pub(super) async fn for_issuing(
         cx: &Context,
         place: &Place,
         client: &Client,
         key: &Key,
-    ) -> Result<Option<Self>, Failure> {
+    ) -> Result<Self, Failure> {
         let records = Self::find(cx, place, client, key)?;
         if let Some(dir) = records.dir()
             && let Err(error) = lay_out(&dir)
@@ -147,15 +148,14 @@ impl Records {
             if !is_read_only || place.records.is_some() || dir.exists() {
                 return Err(Failure::io(dir.display(), &error));
             }
-            eprintln!(
-                "warning: the home is read-only, so this certificate is not recorded: name a \
-                 folder with --records"
-            );
-            return Ok(None);
+            return Err(Failure::usage(
+                "the home is read-only, so the certificate cannot be recorded: name a directory \
+                 with --records or QUORATE_CA_RECORDS",
+            ));
         }
         // The nodes should sign no certificate that cannot be recorded.
         records.store.check().await.map_err(failure)?;
-        Ok(Some(records))
+        Ok(records)
     }
 
     pub(super) async fn exist(&self) -> Result<bool, Failure> {
@@ -165,7 +165,7 @@ impl Records {
         }
     }
 
-    /// Notes that the authority begins here, so that these records have all its revocations.
+    /// Notes that a root was made here, so that the first list needs no earlier one.
     pub(super) async fn mark_origin(&self) -> Result<(), Failure> {
         let _turn = self.take_turn().await?;
         if self.origin().await?.is_some() {

@@ -39,10 +39,11 @@ pub(super) async fn revoke(cx: &Context, args: &CaRevoke) -> Result<Report, Fail
     let key = client.signing_key(&args.key).await?;
     let records = Records::find(cx, &args.place, &client, &key)?;
     let (serial, certificate) = identify(args, &key, &records).await?;
-    if let Some(certificate) = &certificate
-        && !matches!(args.reason, Some(Reason::CaCompromise))
-        && is_own_root(certificate, &key, &records).await?
-    {
+    let is_root = match &certificate {
+        Some(certificate) => is_own_root(certificate, &key, &records).await?,
+        None => false,
+    };
+    if is_root && !matches!(args.reason, Some(Reason::CaCompromise)) {
         return Err(Failure::usage(format!(
             "{serial} is the root of {} itself, and a revocation cannot be undone. If you mean it, \
              say --reason ca-compromise, and remove the root from all verifiers",
@@ -55,7 +56,11 @@ pub(super) async fn revoke(cx: &Context, args: &CaRevoke) -> Result<Report, Fail
     let revocation = Revocation {
         at: earlier.as_ref().map_or_else(now, |earlier| earlier.at),
         reason: args.reason.or(earlier.and_then(|earlier| earlier.reason)),
-        not_after: certificate.as_ref().map(|certificate| certificate.not_after),
+        // A renewed root can keep its serial number, and outlive this certificate.
+        not_after: certificate
+            .as_ref()
+            .filter(|_| !is_root)
+            .map(|certificate| certificate.not_after),
     };
     records.revoke(&[(serial.clone(), revocation)].into(), earlier).await?;
     let subject = certificate.map(|certificate| certificate.subject);
