@@ -11,6 +11,8 @@ FILES = (
     "quorate/v1/board.proto",
     "quorate/v1/order.proto",
     "quorate/v1/issuer.proto",
+    "quorate/v1/pipeline.proto",
+    "quorate/v1/news.proto",
 )
 
 

@@ -13,6 +13,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     quorate_fuzz::format::<call::Reply>(data);
     quorate_fuzz::format::<quorate_board::news::Question>(data);
     quorate_fuzz::format::<quorate_board::news::Answer>(data);
+    quorate_fuzz::format::<quorate_board::retirement::Question>(data);
+    quorate_fuzz::format::<quorate_board::retirement::Answer>(data);
     quorate_fuzz::format::<OwnFreezes>(data);
     quorate_fuzz::format::<Vetoed>(data);
 });

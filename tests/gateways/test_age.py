@@ -83,11 +83,12 @@ def test_identity_encrypts_to_the_newest_version(cluster: Cluster, key: AgeKey) 
     file = run(program("age"), "-e", "-i", key.identity, stdin=MESSAGE).stdout
     assert key.decrypt("age", file) == MESSAGE
     assert {request["version"] for request in cluster.requests(key.name)} == {2}
-    with cluster.grant_withdrawn(key.name), pytest.raises(RuntimeError, match=r"grant|may not"):
+    with cluster.grant_withdrawn(key.name):
         run("age", "-e", "-i", key.identity)
-    cluster.operator("key", "disable", key.name)
-    with pytest.raises(RuntimeError, match="is disabled"):
-        run("age", "-e", "-i", key.identity)
+        cluster.operator("key", "disable", key.name)
+        for recipient in (("-i", key.identity), ("-r", key.recipient)):
+            with pytest.raises(RuntimeError, match="is disabled"):
+                run("age", "-e", *recipient, env={"QUORATE_HOME": str(cluster.home)})
 
 
 def test_any_one_recipient_opens_the_file(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:

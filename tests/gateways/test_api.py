@@ -253,10 +253,8 @@ def test_doors_verify_without_a_grant(api: Api, launch: Launcher, cluster: Clust
     signatures = {1: api.grpc("SignMessage", key=key, message=b"a").signature}
     cluster.rotate(key)
     signatures[2] = api.grpc("SignMessage", key=key, message=b"a").signature
-    cluster.operator("key", "disable", key, "--version=1")
-    # The home sees this state before it loses its grant.
-    cluster.client("key", "show", key, "--jwks")
     cluster.operator("key", "ungrant", key, "--client=client")
+    cluster.operator("key", "disable", key, "--version=1")
     fresh, transit = Api(launch), start_gateway(launch)
     with fails(StatusCode.PERMISSION_DENIED, "not granted"):
         fresh.grpc("SignMessage", key=key)
@@ -273,6 +271,8 @@ def test_doors_verify_without_a_grant(api: Api, launch: Launcher, cluster: Clust
     with pytest.raises(RuntimeError, match="400"):
         transit.write(f"verify/{key}", input=b64(b"a"), signature=old)
     assert list(transit.request("GET", f"keys/{key}").json()["data"]["keys"]) == ["2"]
+    cluster.operator("key", "disable", key)
+    eventually(lambda: fresh.post("get-key", json.dumps({"key": key}).encode())[0] == 400)
 
 
 def test_derivation_depends_on_input_and_context(call: Any, keys: dict[str, str]) -> None:

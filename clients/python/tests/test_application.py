@@ -144,7 +144,7 @@ def test_handles_ask_nobody(home: Path, client: Client, tmp_path: Path) -> None:
         made = [own.encrypt(wrapper, SECRET, ROW), own.encrypt(key, SECRET, ROW)]
         made += [own.reencrypt(made[0], ROW, key, ROW)]
         assert own.unwrap_data_key((new := own.data_key(wrapper)).wrapped) == new.plaintext
-    # A copy in another process has no client that could ask.
+    # A copy in another process has no client that could ask, and works for a day.
     key, signer = pickle.loads(pickle.dumps((key, signer)))  # noqa: S301
     assert client.decrypt_batch([*made, key.encrypt(SECRET, ROW)], ROW)[0] == [SECRET] * 4
     signer.verify(b"notes", signature)

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import io
+import pickle
 import subprocess
 import sys
-import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 from real import RealCluster, needs_programs
 
-from quorate import AsyncClient, Client, RefusedError
+from quorate import AsyncClient, Client, RefusedError, SignatureError
 
 pytestmark = [needs_programs, pytest.mark.parametrize("engine", ["native", "pure"], indirect=True)]
 
@@ -100,7 +101,7 @@ def test_destroyed_version_refuses_and_the_next_encrypts(home: Path) -> None:
 
 
 def test_encryption_follows_the_state_and_remembers_it_offline(
-    cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
+    cluster: RealCluster, home: Path, engine: str
 ) -> None:
     key = f"changing-{engine}"
     create(cluster, key, "--purpose=decrypt")
@@ -115,35 +116,43 @@ def test_encryption_follows_the_state_and_remembers_it_offline(
             cluster.until(lambda: cluster.operator("key", "show", key))
 
     with Client.open(home) as client:
-        client.encrypt(key, b"a record")
+        kept = client.key(key)
+        sender = kept.sender_key()
         cluster.operator("key", "schedule-deletion", key, "--days=7", "--yes")
         assert refusal(lambda: client.encrypt(key, b"a record"))[0] == "pending_deletion"
+        for handle in (kept, pickle.loads(pickle.dumps(kept))):  # noqa: S301
+            assert refusal(partial(handle.encrypt, b"a record"))[0] == "pending_deletion"
+        assert refusal(lambda: client.encrypt(kept, b"a record"))[0] == "pending_deletion"
+        sealed = sender.encrypt(b"a record")
     offline(lambda client: refusal(lambda: client.encrypt(key, b"a record")))
 
     cluster.operator("key", "cancel-deletion", key)
     cluster.operator("key", "disable", key)
     with Client.open(home) as client:
-        sealed = client.encrypt(key, b"a record")
-        assert caplog.text.count(f"{key} is disabled") == 1 and f"quorate key enable {key}" in caplog.text
+        assert refusal(lambda: client.encrypt(key, b"a record")) == ("disabled", f"quorate key enable {key}")
         cluster.operator("key", "enable", key)
         assert client.decrypt(sealed) == b"a record"
 
 
-def test_client_without_a_grant_warns_once(
-    cluster: RealCluster, home: Path, engine: str, caplog: pytest.LogCaptureFixture
+def test_client_without_a_grant_refuses_retired_versions(
+    cluster: RealCluster, home: Path, engine: str
 ) -> None:
-    key = f"withdrawn-{engine}"
+    key, signer = f"withdrawn-{engine}", f"withdrawn-signer-{engine}"
     create(cluster, key, "--purpose=decrypt")
+    create(cluster, signer, "--purpose=sign")
     with Client.open(home) as client:
+        signature = client.sign(signer, b"notes")
+        for name in (key, signer):
+            cluster.operator("key", "ungrant", name, "--client=client")
         client.encrypt(key, b"a record")
-        cluster.operator("key", "ungrant", key, "--client=client")
-        # A coordinator may answer from its cache for a moment.
-        end = time.monotonic() + 60
-        while "awaits deletion" not in caplog.text and time.monotonic() < end:
-            client.encrypt(key, b"a record")
-            time.sleep(0.2)
-        client.encrypt(key, b"a record")
-    assert caplog.text.count("awaits deletion") == 1
+        client.verify(signer, b"notes", signature)
+        cluster.operator("key", "schedule-deletion", key, "--days=7", "--yes")
+        cluster.operator("key", "disable", signer)
+        assert refusal(lambda: client.encrypt(key, b"a record"))[0] == "pending_deletion"
+        for verify in (partial(client.verify, signer), client.key(signer).verify):
+            with pytest.raises(SignatureError, match="disabled"):
+                verify(b"notes", signature)
+        client.key(signer).allowing_retired().verify(b"notes", signature)
 
 
 def test_command_does_not_append_to_its_input(home: Path, tmp_path: Path) -> None:

@@ -18,9 +18,11 @@ from quorate import (
     KeyState,
     OrderError,
     PartyError,
+    RefusedError,
     UnknownKeyError,
     VerificationError,
 )
+from quorate._deletion import refusal
 from quorate.home import Home, state_pin_text
 from quorate.orders import DAY, Front
 from quorate.states import DestroyedReceipt, parse_signed_order, verify_state
@@ -253,6 +255,29 @@ def test_what_was_seen_of_a_keys_state_is_kept_over_processes(fake: FakeCluster,
         client_of(fake, link).key("prod", 1)
     link.down = False
     assert client_of(fake, link).decrypt(sealed) == b"hello"
+
+
+def test_kept_key_follows_its_state_and_expires(fake: FakeCluster, link: Link) -> None:
+    days = [0]
+    client = Client(Home(fake.home), links=[link], clock=lambda: NOW / 1000 + days[0] * 86_400)
+    kept = client.key("demo")
+    link.down, days[0] = True, 2
+    kept.encrypt(b"hello")
+    days[0] = 4
+    with pytest.raises(PartyError, match="within three days"):
+        kept.encrypt(b"hello")
+    link.down = False
+    kept.encrypt(b"hello")
+    link.states, days[0] = [fake.state("demo", 1, deletion=NOW + 7 * 86_400_000)], 5
+    with pytest.raises(RefusedError, match="awaits its deletion"):
+        kept.encrypt(b"hello")
+
+
+def test_hold_of_a_recovery_stops_no_encryption() -> None:
+    def refuses(revision: int) -> bool:
+        return refusal(KeyState("demo", revision, disabled=None), 1, now=NOW, receipts=0, nodes=3) is not None
+
+    assert not refuses(2_000_000) and refuses(2_000_001)
 
 
 def test_keeping_outranks_deleting_at_one_revision(fake: FakeCluster, link: Link) -> None:

@@ -58,8 +58,8 @@ impl CertifiedRecipient {
     /// If the home or the key cannot be read, or the key is disabled or awaits its deletion.
     pub async fn fetch(home: &Path, name: &str) -> Result<Self, Error> {
         let client = home::client(&Home::open(home)?, None)?;
-        let key = client.key_record(name).await?;
-        sender::check_state(&client, &key.sender_key()?).await?;
+        let key = client.key(name).await?;
+        sender::check_state(&key)?;
         Self::new(&client.cluster(), &key)
     }
 

@@ -73,8 +73,9 @@ async fn newest_recipient(text: &str, age: &mut Connection<'_>) -> Result<Recipi
     let identity: Identity = text.parse()?;
     let (_, name) = identity.key.as_ref().ok_or(Error::NoKey)?;
     let client = home::open_client(&identity, age)?;
-    let recipient = Recipient::from_key(&client.key_record(name.as_str()).await?)?;
-    sender::check_state(&client, &recipient.0).await?;
+    let key = client.key(name.as_str()).await?;
+    let recipient = Recipient::from_key(&key)?;
+    sender::check_state(&key)?;
     Ok(recipient)
 }
 

@@ -1,11 +1,7 @@
 //! A sender's checks before it encrypts: whose key is this, and will nodes still decrypt with it?
 
 use crate::{CertifiedRecipient, Error, Identity, Recipient, home};
-use quorate_sdk::{
-    Client, EncryptionKey,
-    ErrorKind::{Clock, NoQuorum, Timeout, Unavailable},
-    is_retired,
-};
+use quorate_sdk::{Client, EncryptionKey, Key};
 use std::{env, time::Duration};
 
 /// Parses a recipient, and refuses it if the sender can know that it is foreign or unusable.
@@ -23,28 +19,28 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<S
     };
     let key = &recipient.0;
     let lookup = async {
-        let (state, layer, hint) = tokio::join!(
-            check_state(&client, key),
-            check_layer(&client, key),
-            rotation_hint(&client, key)
-        );
-        state.and(layer).and(hint)
+        let (version, hint) =
+            tokio::join!(check_version(&client, key), rotation_hint(&client, key));
+        version.and(hint)
     };
     match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
         Ok(Ok(hint)) => Ok((recipient, hint)),
         Ok(Err(error @ (Error::Disabled(_) | Error::NotHybrid(_)))) => Err(error),
         // Encryption to a recipient needs no home, no grant and no network.
-        _ => refuse_seen_deletion(&client, key).map(|()| (recipient, None)),
+        _ => match client.refuse_seen_retirement(key.name(), key.version()) {
+            Ok(()) => Ok((recipient, None)),
+            Err(_) => Err(Error::Disabled(key.name().clone())),
+        },
     }
 }
 
-/// Refuses a recipient that somebody has assembled from the point of a hybrid version.
-async fn check_layer(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
-    let known = client.version_record(key.name().as_str(), key.version()).await?;
+/// Refuses a retired version, and a recipient that somebody has assembled from the point of a hybrid one.
+async fn check_version(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
+    let known = client.key_version(key.name().as_str(), key.version()).await?;
     if known.scheme().is_hybrid() && !key.is_hybrid() {
         return Err(Error::NotHybrid(key.name().clone()));
     }
-    Ok(())
+    check_state(&known)
 }
 
 async fn rotation_hint(client: &Client, key: &EncryptionKey) -> Result<Option<String>, Error> {
@@ -68,26 +64,12 @@ fn trusted_recipient(text: &str, trusted: &str) -> Result<Recipient, Error> {
     Ok(certified.into())
 }
 
-/// Fails if the cluster reports that a key is disabled, being deleted, or not granted.
-pub(crate) async fn check_state(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
-    match client.state_for_use(key.name().as_str()).await {
-        Ok(state) if is_retired(&state, key.version()) => Err(Error::Disabled(key.name().clone())),
-        // Only an outage passes: operators withdraw the grants before they delete a key.
-        Err(error) if !matches!(error.kind(), Clock | NoQuorum | Timeout | Unavailable) => {
-            Err(error.into())
-        }
-        Err(_) => refuse_seen_deletion(client, key),
-        Ok(_) => Ok(()),
-    }
-}
-
-/// Fails if the home has seen a version's deletion, which neither an outage nor a lie undoes.
-fn refuse_seen_deletion(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
-    match client.pinned_deletion(key.name(), key.version()) {
-        Ok(Some(_)) => Err(Error::Disabled(key.name().clone())),
-        // A damaged home counts as none.
-        Ok(None) | Err(_) => Ok(()),
-    }
+/// Refuses a version that is retired, or of which its client cannot tell.
+pub(crate) fn check_state(key: &Key) -> Result<(), Error> {
+    key.check_encryption().map_err(|error| match error {
+        quorate_sdk::Error::Refused { .. } => Error::Disabled(key.name().clone()),
+        error => error.into(),
+    })
 }
 
 /// The longest delay for a sender that has a home and is offline. A lookup takes few round trips.

@@ -48,6 +48,7 @@ pub mod mandate;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod news;
+pub mod retirement;
 
 /// Not a stable interface.
 #[doc(hidden)]

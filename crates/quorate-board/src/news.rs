@@ -1,7 +1,7 @@
 //! A client's question about what has changed at a node, and the answer that the node signs
 //! (`docs/protocol/news.md`).
 
-use crate::call::Viewer;
+use crate::{call::Viewer, retirement};
 use quorate_types::{CodecError, Format, Hash, KeyName, Part, Reader, StateRank, Writer};
 
 /// The most names in a question, and the most changed keys in an answer.
@@ -18,6 +18,37 @@ pub struct Question {
     pub since: Option<Cursor>,
     /// Keys or aliases whose marks are wanted, changed or not.
     pub names: Vec<KeyName>,
+}
+
+/// Either of the questions that `News.Changes` carries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AnyQuestion {
+    /// What has changed?
+    Changes(Question),
+    /// Which versions of a key are retired?
+    Retirement(retirement::Question),
+}
+
+impl AnyQuestion {
+    /// Parses a question by its kind.
+    ///
+    /// # Errors
+    /// [`CodecError`] for any other bytes.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
+        if bytes.starts_with(retirement::Question::KIND.as_bytes()) {
+            return Format::from_bytes(bytes).map(Self::Retirement);
+        }
+        Format::from_bytes(bytes).map(Self::Changes)
+    }
+
+    /// Returns the client that asks.
+    #[must_use]
+    pub fn viewer(&self) -> &Viewer {
+        match self {
+            Self::Changes(question) => &question.viewer,
+            Self::Retirement(question) => &question.viewer,
+        }
+    }
 }
 
 /// A place among a node's changes.
@@ -66,7 +97,7 @@ pub struct Mark {
     pub version: u32,
     /// The number of that version's epoch in force.
     pub epoch: u64,
-    /// The rank of the key's state.
+    /// The rank of the key's state, also if the client may read only [its public part](retirement).
     pub state: StateRank,
     /// The revision of the key's grants.
     pub access: u64,

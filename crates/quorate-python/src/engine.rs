@@ -12,8 +12,8 @@ use crate::{
     signing::{Batch, rsa_message},
     streams,
     values::{
-        Label, Named, OaepFields, Opened, Reading, Secret, decode, deriver, encode, key_version,
-        look_up, nodes, reader, records, target, versions_to_try,
+        Handle, Label, Named, OaepFields, Opened, Reading, Secret, decode, deriver, encode, kept,
+        key_version, look_up, nodes, reader, records, target, versions_to_try,
     },
 };
 use pyo3::{exceptions::PyValueError, prelude::*};
@@ -126,6 +126,33 @@ impl Engine {
             let keys = versions_to_try(&task.client, &(name, None)).await?;
             Ok(keys.iter().map(|k| (k.name().to_string(), k.version().get())).collect::<Vec<_>>())
         })
+    }
+
+    /// Encrypts under a handle, if the client's knowledge of its key allows that.
+    fn encrypt_under(
+        &self,
+        py: Python<'_>,
+        key: Handle,
+        plaintext: Secret,
+        label: Label,
+    ) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            Ok(kept(&task.client, &key).await?.encrypt(&plaintext.0, &decode(&label)?)?)
+        })
+    }
+
+    fn check_encryption(&self, py: Python<'_>, key: Handle) -> PyResult<Call> {
+        self.0.start(
+            py,
+            |task| async move { Ok(kept(&task.client, &key).await?.check_encryption()?) },
+        )
+    }
+
+    fn check_verification(&self, py: Python<'_>, key: Handle) -> PyResult<Call> {
+        self.0.start(
+            py,
+            |task| async move { Ok(kept(&task.client, &key).await?.check_verification()?) },
+        )
     }
 
     fn key_state(&self, py: Python<'_>, name: String) -> PyResult<Call> {
@@ -362,9 +389,11 @@ impl Engine {
             let client = &task.client;
             let prepare = |key| async move { client.prepare_signing(&key, count).await };
             Ok(match key_version(version) {
-                Some(version) => prepare(client.key_version(&name, version).await?).await,
+                Some(version) => prepare(client.version_record(&name, version).await?).await,
                 None => {
-                    client.following_rotations(&mut client.signing_key(&name).await?, prepare).await
+                    client
+                        .following_rotations(&mut client.signing_record(&name).await?, prepare)
+                        .await
                 }
             }?)
         })

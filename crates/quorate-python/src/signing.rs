@@ -46,24 +46,24 @@ impl Batch {
     ) -> Result<Signed, Failure> {
         let (client, signers) = (&task.client, &task.signers);
         if let Some(version) = version {
-            let key = client.key_version(name, version).await?;
+            let key = client.version_record(name, version).await?;
             return Ok(Box::pin(self.sign_with(client, &key, &context)).await?);
         }
         let known = match signers.get(name) {
             // A recovery may have lost this version.
-            Some(version) => client.key_version(name, version).await.ok(),
+            Some(version) => client.version_record(name, version).await.ok(),
             None => None,
         };
         let mut key = match known.clone() {
             Some(key) => key,
-            None => signers.remember(name, client.signing_key(name).await?),
+            None => signers.remember(name, client.signing_record(name).await?),
         };
         let (batch, context, first) = (&self, &context, key.version());
         let sign = |key| async move { Box::pin(batch.sign_with(client, &key, context)).await };
         let mut signed = client.following_rotations(&mut key, sign).await;
         // Only the nodes may know that a recovery has lost the remembered version.
         if known.is_some() && signed.as_ref().is_err_and(|e| e.kind() == ErrorKind::UnknownKey) {
-            let current = signers.remember(name, client.signing_key(name).await?);
+            let current = signers.remember(name, client.signing_record(name).await?);
             if current.version() != key.version() {
                 signed = sign(current).await;
             }

@@ -17,6 +17,8 @@ use zeroize::Zeroizing;
 
 /// A key's name or alias, and perhaps a version.
 pub(crate) type Named = (String, Option<NonZeroU32>);
+/// The name, version and public key of Python's `Key`.
+pub(crate) type Handle = (String, NonZeroU32, Vec<u8>);
 /// The canonical bytes of an encryption context.
 pub(crate) type Label = Vec<u8>;
 /// The label of a ciphertext, and perhaps the key that it must be under.
@@ -102,17 +104,22 @@ pub(crate) fn nodes(report: &Report) -> Nodes {
     (indices(&report.nodes), indices(&report.liars), Vec::new())
 }
 
-/// The records of a key's birth and of its newest epoch, the encoding of its `EncryptionKey`, and
-/// the refusal and the warning with which its state meets encryption.
-type Records = (Vec<u8>, Vec<u8>, Option<Vec<u8>>, Option<Failure>, Option<String>);
+/// The records of a key's birth and of its newest epoch, and the encoding of its `EncryptionKey`.
+type Records = (Vec<u8>, Vec<u8>, Option<Vec<u8>>);
 
 pub(crate) fn records(key: &Key) -> Records {
-    let (refusal, warning) = match key.check_state() {
-        Ok(warning) => (None, warning),
-        Err(deletion) => (Some(Error::from(deletion).into()), None),
-    };
     let sender = key.sender_key().ok().map(|sender| sender.to_bytes());
-    (key.record().to_bytes(), key.epoch().record().to_bytes(), sender, refusal, warning)
+    (key.record().to_bytes(), key.epoch().record().to_bytes(), sender)
+}
+
+/// Returns the SDK's handle for one of Python's. It is made for each use, since a child process has
+/// another client than the one that has looked the key up.
+pub(crate) async fn kept(client: &Client, (name, version, public): &Handle) -> Result<Key, Error> {
+    let key = look_up(client, name, Some(*version)).await?;
+    if key.public().public_key()[..] != public[..] {
+        return Err(Error::void_version(key.name(), key.version()));
+    }
+    Ok(client.renewed(key).await)
 }
 
 /// Looks a version of a key up, or else the newest, for an operation that the nodes decide.
@@ -147,10 +154,10 @@ pub(crate) async fn versions_to_try(
     }
 }
 
-/// Looks up the key of an encryption. Only a handle names a version, and Python checks its state.
+/// Looks up the key of an encryption. Only a handle names a version.
 pub(crate) async fn target(client: &Client, (name, version): &Named) -> Result<Key, Error> {
     match key_version(*version) {
-        Some(version) => client.version_record(name, version).await,
+        Some(version) => Ok(client.renewed(client.version_record(name, version).await?).await),
         None => client.key(name).await,
     }
 }

@@ -216,6 +216,7 @@ impl KeyCache {
 
     /// Gives a cached key a state that this client has just ordered or fetched.
     pub fn note_state(&self, state: SetKeyState) {
+        self.client.0.watch(&state.name).recall(&state);
         if let Some(cached) = self.cache().get_mut(state.name.as_str()) {
             cached.remember(state);
         }
@@ -226,12 +227,12 @@ impl KeyCache {
         if let Some(cached) = self.cache().get_mut(key.name().as_str())
             && cached.newest.version() < key.version()
         {
-            cached.replace(key.clone());
+            cached.replace(key.clone().unwatched());
         }
     }
 
     fn cache_key(&self, name: String, key: Key) -> Key {
-        let mut cache = self.cache();
+        let (mut cache, key) = (self.cache(), key.unwatched());
         if let Some(cached) = cache.get_mut(&name) {
             // A slow lookup must not undo a rotation that a faster one has seen.
             let is_later =
@@ -250,7 +251,7 @@ impl KeyCache {
     /// Caches a key's pin, if its public key is of use without the nodes.
     fn cache_pin(&self, name: &str) -> Option<Key> {
         // The lookup reports a damaged pin when it ends.
-        let key = self.client.pinned_key(name).ok()??;
+        let key = self.client.pinned_key(name).ok()??.unwatched();
         if !matches!(key.public().purpose, Purpose::Decrypt | Purpose::Sign) {
             return None;
         }
@@ -264,7 +265,16 @@ impl KeyCache {
 
     async fn fetch_state(self, name: String) -> Result<SetKeyState, Miss> {
         let before = self.cached_state(&name).and_then(Result::ok).map(|state| state.revision);
-        let state = self.client.state_for_use(&name).await.map_err(Miss::from);
+        let (state, key) = (self.client.state_for_use(&name).await, self.peek(&name));
+        if let (Err(error), Some(key)) = (&state, &key)
+            && self.client.0.follow_up(key, error).await
+        {
+            let rank = self.client.0.watch(key.name()).state().rank();
+            if let Some(cached) = self.cache().get_mut(&name) {
+                cached.public_rank = rank;
+            }
+        }
+        let state = state.map_err(Miss::from);
         let is_unknown =
             |state: &Result<SetKeyState, Miss>| state.as_ref().is_err_and(Miss::is_outage);
         if let Some(cached) = self.cache().get_mut(&name) {

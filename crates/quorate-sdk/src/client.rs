@@ -250,17 +250,18 @@ impl Client {
 impl Client {
     /// Fetches, verifies and pins the newest version of a key, by its name or an alias.
     ///
-    /// A key that decrypts comes with [its state](Key::state), which is fetched at the same time. If it
-    /// awaits deletion or is destroyed, the key is returned, and encryption under it refuses.
+    /// A key that decrypts or signs comes with its state, which is fetched at the same time, or without a
+    /// grant one round trip later. A [retired version](Key#retired-versions) is returned too, and refuses
+    /// to encrypt and to verify.
     ///
     /// Each call takes one round trip, and so sees a rotation immediately, unless the client has
     /// [a cache of keys](ClientBuilder::key_cache). In an outage only the first call waits: further ones
     /// return the pins of the keys that were looked up within the last hour, until the cluster answers.
     /// Only a key that awaits deletion is always looked up.
     ///
-    /// If the cluster is unreachable or does not show the key to this client, returns the newest
-    /// pinned version with the last state that the client saw, so that encryption keeps working. They
-    /// may precede a deletion, or a rotation, even one that made the key hybrid.
+    /// If the cluster is unreachable, returns the newest pinned version with the last state that the
+    /// client saw, so that encryption keeps working for three days. That version may precede a rotation,
+    /// even one that made the key hybrid.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
@@ -274,7 +275,7 @@ impl Client {
     /// [`Error::UnknownKey`], or [`Error::Verification`] with the party that sent a record which
     /// does not verify or contradicts the pin.
     pub async fn key(&self, name: &str) -> Result<Key, Error> {
-        Ok(self.find_key(name, None, is_local).await?.warn(&self.0))
+        Ok(self.find_key(name, None, is_local).await?.key)
     }
 
     /// Looks a key up like [`Client::key`], without its state. It is for callers that do not encrypt, or
@@ -288,12 +289,14 @@ impl Client {
     }
 
     /// Returns the newest pinned version of a key, by its name or an alias, without asking the
-    /// cluster. The key may have been rotated or deleted since it was pinned.
+    /// cluster. The key may have been rotated since, and the age of the home's knowledge decides
+    /// [whether it encrypts and verifies](Key#retired-versions).
     ///
     /// # Errors
     /// If the name is invalid, or a pin is unreadable or does not verify.
     pub fn pinned_key(&self, name: &str) -> Result<Option<Key>, Error> {
-        Ok(self.pinned_record(key_name(name)?, None)?.map(|key| self.0.with_pinned_state(key)))
+        let key = self.pinned_record(key_name(name)?, None)?;
+        Ok(key.map(|key| self.watched(self.0.with_pinned_state(key))))
     }
 
     pub(crate) fn pinned_record(
@@ -311,8 +314,7 @@ impl Client {
 
     /// Returns one version of a key from its pin, or else fetches, verifies and pins it.
     ///
-    /// A pinned version comes with the last state that the client saw, so it has
-    /// [the risk of a kept key](Key#data-loss). [`Client::key`] brings that state up to date.
+    /// For a key that decrypts or signs it also fetches the state, as [`Client::key`] does.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_sdk::Client) -> Result<(), quorate_sdk::Error> {
@@ -326,9 +328,8 @@ impl Client {
     pub async fn key_version(&self, name: &str, version: KeyVersion) -> Result<Key, Error> {
         let named = key_name(name)?;
         match self.0.known_version(&named, version)? {
-            Some(key) if is_local(&key) => Ok(self.0.with_last_state(key).await),
-            Some(key) => Ok(key),
-            None => Ok(self.find_key(name, Some(version), is_local).await?.warn(&self.0)),
+            Some(key) if !is_local(&key) => Ok(key),
+            _ => Ok(self.find_key(name, Some(version), is_local).await?.key),
         }
     }
 
@@ -355,8 +356,7 @@ impl Client {
         let mut versions = Vec::new();
         for version in (1..newest.version().get()).filter_map(KeyVersion::new) {
             match self.0.key_version(newest.name(), version).await {
-                Ok(key) if newest.state().is_some() => versions.push(self.0.with_pinned_state(key)),
-                Ok(key) => versions.push(key),
+                Ok(key) => versions.push(self.tracked_like(key, newest)),
                 // This version's ceremony never finished, and the next version replaced it.
                 Err(error) if error.is_key_unseen() => {}
                 Err(error) => return Err(error),
@@ -364,6 +364,15 @@ impl Client {
         }
         versions.push(newest.clone());
         Ok(versions)
+    }
+
+    /// Makes a record follow its key's state, if a handle of another version does.
+    pub(crate) fn tracked_like(&self, key: Key, other: &Key) -> Key {
+        let key = if other.watch().is_some() { self.watched(key) } else { key };
+        match other.state() {
+            Some(state) => key.with_state(state.clone()),
+            None => key,
+        }
     }
 
     /// Returns the versions that an ascending list of a key's versions lacks, and that nodes which do

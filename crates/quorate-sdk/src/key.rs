@@ -4,6 +4,7 @@ pub mod ecdsa;
 pub(crate) mod encryption_key;
 pub(crate) mod state;
 pub(crate) mod verifying_key;
+pub(crate) mod watch;
 
 use crate::{
     ciphertext::payload,
@@ -31,13 +32,16 @@ use std::{
 
 /// One version of a key, verified from the pinned fingerprint. Cheap to clone.
 ///
-/// Encryption is local: it needs no node, no coordinator and no grant. It refuses a key that awaited
-/// deletion or was destroyed [when it was looked up](Key::state).
+/// Encryption and verification are local: they need no node, no coordinator and no grant.
 ///
-/// # Data loss
-/// A `Key` that you keep does not learn of a later deletion. It goes on encrypting, and nobody can
-/// decrypt the result once the key is destroyed. Call [`Client::key`](crate::Client::key) again well
-/// within the waiting period of a deletion, which is normally at least 7 days.
+/// # Retired versions
+/// A `Key` refuses to encrypt and to verify once its client knows that the version is disabled, awaits
+/// deletion or is destroyed. The client learns that at every look-up, and hourly in the background for
+/// the handles that you keep. So keep the client too, and let its runtime run.
+///
+/// A handle also refuses once that knowledge is three days old, since a deletion can take effect after
+/// seven. A sender without a way to the cluster takes [`Key::sender_key`], and such a verifier
+/// [`Key::verifying_key`] or [`Key::allowing_retired`].
 #[derive(Clone, Debug)]
 pub struct Key(Arc<Inner>, Option<Arc<state::SeenState>>);
 
@@ -193,8 +197,8 @@ impl Key {
     ///
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does not decrypt; [`Error::Invalid`] for more than
-    /// 256 TiB; [`Error::Refused`] for a key that [was seen](Key::state) to await deletion or to be
-    /// destroyed. A disabled key only logs a warning.
+    /// 256 TiB; [`Error::Refused`] for a [retired version](Key#retired-versions); [`Error::Party`] if
+    /// the client cannot tell whether it is one.
     pub fn encrypt(&self, plaintext: &[u8], context: &EncryptionContext) -> Result<Vec<u8>, Error> {
         let (head, sealer) = self.encapsulate(context)?;
         payload::seal(head, sealer, plaintext)
@@ -226,7 +230,7 @@ impl Key {
         // Keys that derive or wrap are over ristretto255 too. Encryption to them would succeed, and
         // nodes would refuse to decrypt.
         self.must_take_heads()?;
-        self.must_be_kept()?;
+        self.check_encryption()?;
         let version = (&self.0.fingerprint, self.name(), self.version());
         Ok(encryption_key::encapsulate(version, &self.binding()?, self.hybrid(), context))
     }

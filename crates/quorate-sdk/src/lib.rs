@@ -92,7 +92,7 @@ pub use error::{codes as error_codes, deletion::Deletion, released::MissingCause
 pub use finding::{Finding, Severity};
 pub use formats::{FormatError, SignatureFileError, jws, minisign, ssh, x509};
 #[doc(hidden)]
-pub use key::state::is_retired;
+pub use key::watch::{is_retired, stops_encryption};
 pub use key::{Key, ecdsa, encryption_key::EncryptionKey, verifying_key::VerifyingKey};
 pub use network::api::{
     ClusterStatus, CoordinatorTransport, Heads, KeySummary, KeysPage, ListedKey, ListedPage,

@@ -257,6 +257,30 @@ pub(crate) const OUTAGE_LIFE: Duration = Duration::from_secs(60);
 /// waiting period of a deletion, which the remaining nodes may know of.
 pub(crate) const OUTAGE_PIN_AGE: Duration = Duration::from_secs(3600);
 
+// The states of keys that are used without the nodes.
+
+/// The age at which the background task asks again for the state of a key that has handles.
+pub(crate) const STATE_RENEWAL: Duration = Duration::from_secs(3600);
+
+/// The age at which the home's record of an unchanged state is written again.
+pub(crate) const STATE_STORING: Duration = Duration::from_secs(6 * 3600);
+
+/// The age from which a call that can wait asks first, since that task has failed or has not run.
+pub(crate) const STATE_OVERDUE: Duration = Duration::from_secs(12 * 3600);
+
+/// The age at which handles refuse. It outlasts an outage over a weekend, and even twice as much, which
+/// a wrong clock could hide, is below the seven days' notice of a deletion.
+pub(crate) const STATE_LIFETIME: Duration = Duration::from_secs(3 * 24 * 3600);
+
+/// The time between that task's looks at the clocks. A long sleep would overlook a suspension.
+pub(crate) const STATE_TICK: Duration = Duration::from_secs(2);
+
+/// The pause after a renewal that has failed, so that few calls wait in an outage.
+pub(crate) const STATE_RETRY: Duration = Duration::from_secs(60);
+
+/// The longest that a call waits for a renewal without which it could go on.
+pub(crate) const STATE_PATIENCE: Duration = Duration::from_secs(2);
+
 // The cache of keys.
 
 /// The bounds of a client's `key_cache`. Below them, a confirmation would be too old when it arrives.

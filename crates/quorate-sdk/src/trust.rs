@@ -11,8 +11,10 @@ pub(crate) mod mandated;
 mod named;
 mod outage;
 mod recovered;
+mod retirement;
 pub(crate) mod state;
 mod tls_root;
+mod watches;
 
 use crate::{
     client::Inner,

@@ -69,10 +69,10 @@ impl Application {
         Ok(Self { client, cache, surveyor: surveyor.build()?.with_claims(claims), survey })
     }
 
-    /// Looks a version up, also one that this user may not see.
+    /// Looks a version up, also one that this user may not see. It follows no state, so the nodes decide.
     pub(crate) async fn key(&self, name: Name, version: u32) -> Result<Key, Error> {
         let version = KeyVersion::new(version).expect("versions begin at 1");
-        self.surveyor.key_version(&name.to_string(), version).await
+        self.surveyor.version_record(&name.to_string(), version).await
     }
 
     /// Sends one use to each of these nodes. Returns those that serve it, and its result.

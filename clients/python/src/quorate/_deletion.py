@@ -5,22 +5,22 @@ from __future__ import annotations
 import re
 
 from .errors import RefusedError
-from .key_state import KeyState
+from .key_state import DELETION_TAG, KeyState
 
 #: The codes with which nodes refuse such keys.
-_PENDING_DELETION, _DESTROYED = 16, 17
+_DISABLED, _PENDING_DELETION, _DESTROYED = 15, 16, 17
 #: A recovery disables the keys that it holds in a revision that is a multiple of this.
 _REVISIONS_PER_ROSTER = 1_000_000
 
 
 def refusal(state: KeyState, version: int, *, now: int, receipts: int, nodes: int) -> RefusedError | None:
-    """Returns the refusal for a version that awaits deletion or is destroyed.
+    """Returns the refusal for a version that is disabled, awaits deletion or is destroyed.
 
     The clock and the nodes' receipts choose only the advice: a deletion counts whatever they say.
     """
     times = [at for at in (state.deletion, _deletion_of(state, version)) if at is not None]
     if not times:
-        return None
+        return _disabled(state, version)
     name, at = state.name, min(times)
     is_whole, is_due = at == state.deletion, at <= now
     subject = name if is_whole else f"version {version} of {name}"
@@ -49,20 +49,23 @@ def refusal(state: KeyState, version: int, *, now: int, receipts: int, nodes: in
     return error
 
 
-def warning(state: KeyState, version: int) -> str | None:
-    """Returns the warning for a disabled version, which operators can enable at any time."""
-    if state.disabled is not None and version not in state.disabled:
+def _disabled(state: KeyState, version: int) -> RefusedError | None:
+    # Writers should outlast a recovery, and their ciphertexts open once it is confirmed.
+    is_held = state.disabled is None and state.revision % _REVISIONS_PER_ROSTER == 0
+    if is_held or not state.is_retired(version):
         return None
-    # Enabling a held key by hand would skip the review of its access.
-    is_held = state.revision % _REVISIONS_PER_ROSTER == 0
-    confirm = "operators confirm the recovery: quorate recovery confirm DIR"
-    remedy = confirm if is_held else f"quorate key enable {state.name}"
-    return f"{state.name} is disabled: nobody decrypts with it until {remedy}"
+    text = (
+        f"version {version} of {state.name} is disabled: nobody could decrypt what you encrypt now; use "
+        f"another key or version, or ask an operator: quorate key enable {state.name}"
+    )
+    error = RefusedError(text, (), _DISABLED)
+    error.key = state.name
+    return error
 
 
 def _deletion_of(state: KeyState, version: int) -> int | None:
     """Reads a version's time of deletion from its tag, which has groups like `1-3,5@1760000000000`."""
-    tag = dict(state.tags).get("quorate:delete-versions", "")
+    tag = dict(state.tags).get(DELETION_TAG, "")
     for ranges, at in re.findall(r"([0-9,-]+)@([0-9]+)", tag):
         for first, last in re.findall(r"([0-9]+)(?:-([0-9]+))?", ranges):
             if int(first) <= version <= int(last or first):

@@ -9,7 +9,7 @@ import quorate
 
 from . import sealing, stream
 from ._engine import complete, start
-from ._session import failure
+from ._session import NativeGuard, failure
 from ._waiting import InThread
 from .certificate import Key
 from .request import encode_context, encode_header
@@ -17,6 +17,9 @@ from .request import encode_context, encode_header
 
 def encrypt(key: Key, plaintext: bytes, context: Mapping[str, str] | None) -> bytes:
     label, data = encode_context(context), memoryview(plaintext)
+    if isinstance(key._guard, NativeGuard):
+        return key._guard.encrypt(plaintext, label)
+    key._must_be_kept()
     if key._sender is None:
         header = encode_header(key.public.fingerprint, key.name, key.version, key.purpose)
         (kem, payload_key), out = sealing.encapsulate(key, label, header), io.BytesIO()

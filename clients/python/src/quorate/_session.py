@@ -14,6 +14,7 @@ import quorate
 
 from . import errors
 from ._engine import complete, start
+from ._guard import Guard, Use
 from ._settings import Settings
 from ._waiting import InThread, InThreadOrGreenlet, Waiter
 from .certificate import Key, KeyRecord
@@ -113,9 +114,8 @@ class Session:
         return self.read_key(await self.result(call))
 
     def read_key(self, records: _Records) -> Key:
-        birth, newest, sender, failed, warning = records
-        refusal = None if failed is None else cast(errors.RefusedError, failure(failed))
-        return _key(self.cluster, birth, newest, sender)._with_verdict(refusal, warning)
+        key = _key(self.cluster, *records)
+        return key._guarded(NativeGuard(self, key)) if key.purpose in ("decrypt", "sign") else key
 
     async def result(self, call: Call[T], reader: object = None, writer: object = None) -> T:
         """Serves a call until it ends. Any exception meanwhile cancels it."""
@@ -139,6 +139,34 @@ class Session:
             self.waiter.settle()
             for warning in quorate._native.take_warnings():
                 log.warning("%s", warning)
+
+
+class NativeGuard(Guard):
+    """Asks the engine at every use, so that a child process uses its own client.
+
+    That only computes, and suspends no task or greenlet, unless the engine's knowledge is overdue.
+    """
+
+    def __init__(self, session: Session, key: Key):
+        self._session, self._key = session, (key.name, key.version, key.public_key)
+
+    def check(self, use: Use) -> None:
+        start()
+        engine = self._session.engine
+        self._wait((engine.check_encryption if use == "encrypt" else engine.check_verification)(self._key))
+
+    def encrypt(self, plaintext: bytes, label: bytes) -> bytes:
+        start()
+        return self._wait(self._session.engine.encrypt_under(self._key, plaintext, label))
+
+    def _wait(self, call: Call[T]) -> T:
+        try:
+            kind, value = complete(InThread().event(call))
+        finally:
+            call.cancel()
+        if kind == "failed":
+            raise failure(value)
+        return cast(T, value)
 
 
 @functools.lru_cache(maxsize=1024)

@@ -34,9 +34,9 @@ def refuse_alias(name: str, key: Key) -> None:
 
 
 def mismatch(check: Check, key: Key) -> SignatureError | None:
-    """Returns the error if this version has not made the signature."""
+    """Returns the error if this version has not made the signature. The caller judges its state."""
     try:
-        check(key)
+        check(key.allowing_retired())
     except SignatureError as error:
         return error
     return None

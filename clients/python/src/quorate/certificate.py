@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import copy
 import hashlib
-import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
+from ._guard import Guard
 from .curves import CURVES, Curve, commitment_words
 from .ecdsa import EcdsaSignature, is_valid
 from .edwards import EdwardsPoint, verify_ed25519
@@ -19,7 +19,6 @@ from .errors import (
     CodecError,
     InvalidError,
     OrderError,
-    RefusedError,
     SignatureError,
     UnknownRosterError,
     WrongPurposeError,
@@ -215,15 +214,16 @@ class KeyRecord:
 class Key:
     """A verified version of a key, with the newest epoch that the client knows.
 
-    It is a handle whose methods ask nobody, and the client's encrypting calls take it in place of a name.
+    It is a handle that encrypts and verifies locally, and the client's encrypting calls take it in place of a
+    name. It stays at its version after a rotation.
 
-    It refuses to encrypt if the look-up saw that it awaits deletion or is destroyed. A key that you keep does
-    not learn of a later rotation or deletion: it goes on encrypting, also if nobody can decrypt the result.
+    It refuses both once its client knows that the version is disabled, awaits deletion or is destroyed, which
+    the client learns within a day. It also refuses if the cluster has not confirmed the state for three days.
     """
 
-    #: What the state that the look-up saw means for encryption.
-    _refusal: RefusedError | None = None
-    _warning: str | None = None
+    #: `None` for the records that a client caches, and for keys about which the nodes decide.
+    _guard: Guard | None = None
+    _allows_retired = False
     #: What the native engine needs to encrypt, if it has looked up a key that decrypts.
     _sender: bytes | None = None
 
@@ -344,7 +344,7 @@ class Key:
         from ._local import encrypt  # the ciphers import this module
 
         self.must_allow("decrypt")
-        self.must_seal()
+        self._must_take_heads()
         return encrypt(self, plaintext, context)
 
     def verify(self, message: bytes, signature: bytes) -> None:
@@ -360,6 +360,7 @@ class Key:
             raise SignatureError(
                 f"the signature does not verify for this message under key {self.name} version {self.version}"
             )
+        self._must_count()
 
     def verify_ecdsa(self, message: bytes, signature: EcdsaSignature) -> None:
         """Verifies an ECDSA signature with SHA-256, also one with a high `s`. Raises `SignatureError`."""
@@ -372,6 +373,7 @@ class Key:
             raise SignatureError(
                 f"the signature does not verify for this message under key {self.name} version {self.version}"
             )
+        self._must_count()
 
     def verify_rsa(self, message: bytes | RsaMessage, signature: bytes, *, any_salt: bool = False) -> None:
         """Verifies an RSA signature; of bytes, with PKCS#1 v1.5 and SHA-256. Raises `SignatureError`.
@@ -384,6 +386,22 @@ class Key:
                 "the signature does not verify for this message, hash and padding under key "
                 f"{self.name} version {self.version}"
             )
+        self._must_count()
+
+    def allowing_retired(self) -> Key:
+        """Returns a handle that verifies whatever the key's state, as the check of an archive needs."""
+        other = copy.copy(self)
+        other._allows_retired = True
+        return other
+
+    def sender_key(self) -> Key:
+        """Returns the public key alone, for a sender without a way to the cluster. It can be pickled.
+
+        It never expires and follows no state, so it goes on encrypting after the key's deletion.
+        """
+        self.must_allow("decrypt")
+        self._must_be_kept()
+        return self._guarded(None)
 
     def encrypt_oaep(self, plaintext: bytes, *, oaep: Oaep = DEFAULT_OAEP) -> bytes:
         """Encrypts a short message locally, under an RSA key that decrypts."""
@@ -435,6 +453,10 @@ class Key:
 
     def must_seal(self) -> None:
         """Refuses a key under which nothing can be encrypted in Quorate's own formats."""
+        self._must_take_heads()
+        self._must_be_kept()
+
+    def _must_take_heads(self) -> None:
         if self.purpose not in ("decrypt", "wrap"):
             raise WrongPurposeError(
                 f"refused: key {self.name} is to {self.purpose} and nothing else; it cannot encrypt or wrap"
@@ -442,29 +464,27 @@ class Key:
         # Nodes never decrypt with the carrier of an RSA key, and its dealer has known its secret.
         if self.is_rsa_oaep:
             raise InvalidError(f"key {self.name} is an RSA-OAEP key: use `encrypt_oaep` and `decrypt_oaep`")
-        self._must_be_kept()
 
     def _as_target(self, cluster: Cluster) -> tuple[str, int]:
-        """Returns name and version, unless a client of this cluster must not encrypt under the handle."""
+        """Returns name and version for a client of this cluster, whose own knowledge then decides."""
         if self.public.fingerprint != cluster.fingerprint:
             raise InvalidError(f"this handle of key {self.name} is of another cluster")
-        self.must_seal()
+        self._must_take_heads()
         return self.name, self.version
 
     def _must_be_kept(self) -> None:
-        if self._refusal is not None:
-            raise copy.copy(self._refusal)  # each call gets its own traceback
-        if self._warning is not None:
-            logging.getLogger("quorate").warning("%s", self._warning)
-            self._warning = None
+        if self._guard is not None:
+            self._guard.check("encrypt")
 
-    def _with_verdict(self, refusal: RefusedError | None, warning: str | None) -> Key:
-        """Returns the key as one look-up saw it. The original is cached, and outlasts a cancellation."""
-        if refusal is None and warning is None:
-            return self
-        seen = copy.copy(self)
-        seen._refusal, seen._warning = refusal, warning
-        return seen
+    def _must_count(self) -> None:
+        if self._guard is not None and not self._allows_retired:
+            self._guard.check("verify")
+
+    def _guarded(self, guard: Guard | None) -> Key:
+        """Returns a copy, since the original is cached."""
+        handle = copy.copy(self)
+        handle._guard = guard
+        return handle
 
     def __repr__(self) -> str:
         return f"Key({self.name} version {self.version}, epoch {self.epoch})"

@@ -19,15 +19,16 @@ from functools import partial
 from itertools import takewhile
 from typing import Any, BinaryIO, Self, TypeVar
 
-from . import _ahead, _deletion, _versions, jws, sealing, stream
+from . import _ahead, _retirement, _versions, jws, sealing, stream
 from ._data_key_cache import MAX_ENTRIES, AsyncDataKeyCache, DataKeyCache
 from ._engine import Engine, default_engine, lacks, needs_pure, on_either_engine
 from ._operations import AsyncMandated, _Operations
 from ._outage import Outage
 from ._records import _Records
-from ._session import APPROVAL_LIFE, AskedUse, Session, log
+from ._session import APPROVAL_LIFE, AskedUse, Session
 from ._settings import find_journal, replaced_parts
 from ._versions import Check, Version
+from ._watch import Watches
 from .answers import AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
 from .board import Board
@@ -78,7 +79,7 @@ from .transport import Coordinator
 from .v1 import client_pb2
 from .verdicts import Verdict, Verdicts
 from .voprf import Batch, private_input
-from .wire import PURPOSES, Signed, check_key_name
+from .wire import Signed, check_key_name
 from .wrap import MAX_WRAP, OneTimeKey, draw_nonce, split_wrapped
 from .wrapping import Asked, Committed
 
@@ -91,6 +92,8 @@ TIMEOUT = 10.0
 MAX_KEYS = 1024
 #: The default of `clock`, which stays known if a test patches `time.time`.
 _SYSTEM_CLOCK = time.time
+#: The purposes of keys that are used without the nodes, so that only the client can refuse a retired one.
+_LOCAL = ("decrypt", "sign")
 
 
 class Client(_Records):
@@ -148,7 +151,7 @@ class Client(_Records):
         # A caller's own link may not be safe for threads.
         self._outage = Outage(None if self._given else self._probe)
         self._keys: dict[tuple[str, int], Key] = {}
-        self._unwatched: set[str] = set()
+        self._watches = Watches(home, clock)
         board = Board(home.identity, lambda: self._cluster, self._statements)
         self._states = States(home, lambda: self._cluster, self._refresh_roster_from, self._was_saved, board)
         self._office = Office(
@@ -156,8 +159,8 @@ class Client(_Records):
             links=lambda: list(self._links),
             now=lambda: int(clock() * 1000),
             refresh_roster=self.refresh_roster,
-            fetch=partial(self._fetch, fresh=True),
-            pin=partial(self._pin, is_newest=False),
+            fetch=lambda name, version: self._watched(self._fetch(name, version, fresh=True)),
+            pin=lambda link, key: self._watched(self._pin(link, key, is_newest=False)),
         )
         self._verdicts = Verdicts(home, lambda: self._cluster, self._refresh_roster_from)
         self._strangers = Strangers(home.identity, self._statements, self._adopt)
@@ -360,29 +363,27 @@ class Client(_Records):
     def key(self, name: str, version: int | None = None) -> Key:
         """Fetches, verifies and pins a key version (default: the newest), by name or alias.
 
-        Falls back to the newest pinned version if the cluster is unreachable or hides the key from this
-        client, so that encryption works offline. In an outage only the first call waits for that.
-
-        A key that awaits deletion or is destroyed is returned too, and refuses to encrypt. Offline, and for a
-        pinned `version`, the last state that the client saw decides.
+        A version that is disabled, awaits deletion or is destroyed is returned too, and refuses to encrypt
+        and to verify. If the cluster is unreachable, the newest pinned version and the last state that the
+        client saw stand in for three days. In an outage only the first call waits for that.
         """
-        check_key_name(name)
-        if version is not None and (known := self._keys.get((name, version)) or self._pinned(name, version)):
-            return self._with_last_state(known)
-        return self._key_with_state(name, version)
+        return self._look_up(name, version, _LOCAL)
 
-    def _key_with_state(self, name: str, version: int | None) -> Key:
-        """Looks a key up. Nodes do not see encryption to a public key, so it also needs its state."""
+    def _look_up(self, name: str, version: int | None, purposes: Collection[str]) -> Key:
+        """Looks a key up. One of these `purposes` comes with its state, as a handle that follows it."""
+        check_key_name(name)
+        known = None if version is None else self._keys.get((name, version)) or self._pinned(name, version)
+        if known is not None and known.purpose not in purposes:
+            return known
         if self._outage.covers(name) and (known := self._last_key(name, version)):
-            return self._with_last_state(known)
+            return self._with_last_state(known) if known.purpose in purposes else known
         began = time.monotonic()
-        with self._asking_ahead(name, version, ("decrypt",)):
+        with self._asking_ahead(name, version, purposes):
             key = self._record(name, version)
-            if key.purpose != "decrypt":
+            if key.purpose not in purposes:
                 return key
-            return self._with_state(
-                key, self._try_state(key.name, partial(self._state_for_use, name, key, began))
-            )
+            self._learn(key, partial(self._state_for_use, name, key, began))
+            return self._watched(key)
 
     def _asking_ahead(
         self, name: str, version: int | None, purposes: Collection[str]
@@ -426,39 +427,80 @@ class Client(_Records):
         with _ahead.asking([(self._links[0], client_pb2.KeyStateRequest(name=name))], self._timeout):
             return self._shown_states(name)
 
-    def _try_state(self, name: str, ask: Callable[[], Shown | None]) -> Shown | None:
-        """Fetches a key's state, if that is possible."""
+    def _learn(self, key: Key, ask: Callable[[], Shown | None]) -> None:
+        """Fetches a key's state for its handles. Without a grant it asks the key's members."""
+        watch, asked = self._watches.get(key.name), time.monotonic()
         try:
-            return ask()
+            shown = ask()
         except PartyError as error:
-            # Encryption works in an outage. But operators often withdraw the grants before a deletion.
-            if error.denied and name not in self._unwatched:
-                self._unwatched.add(name)
-                log.warning("could not check whether %s awaits deletion: %s", name, error)
+            failure = self._learn_from_members(key) if error.denied else error
+            if failure is None:
+                return
+            # Encryption is meant to work in an outage, until the knowledge is too old.
+            watch.note_failure(failure if failure.denied else None)
         except QuorateError as error:
-            log.warning("could not check whether %s awaits deletion: %s", name, error)
+            watch.note_failure(error)
+        else:
+            if shown is not None:
+                # Nodes that are enough to serve a key can also show its changes. A release without states
+                # reports about no node at all.
+                is_confirmed = shown.has_majority or not 0 < shown.heard < key.threshold
+                watch.learn(key, shown.state(key.name), asked, is_confirmed=is_confirmed)
+                watch.note_destruction(shown.destruction(key.name), len(self._cluster.roster.nodes))
+                return
+            watch.note_failure(None)
+        self._recall(key)
+
+    def _learn_from_members(self, key: Key) -> PartyError | None:
+        def ask(known: Key) -> None:
+            asked, cluster, me = time.monotonic(), self._cluster, self._home.identity.public
+            state, destroyed = self._first(
+                lambda link: _retirement.ask_members(link, cluster, known, me, self._statements())
+            )
+            watch = self._watches.get(key.name)
+            watch.learn(key, state, asked, is_confirmed=True)
+            watch.note_destruction(destroyed, len(cluster.roster.nodes))
+
+        known, roster = self._last_key(key.name, None) or key, self._cluster.roster_hash
+        try:
+            ask(known)
+        except PartyError as error:
+            # The key may have moved to other nodes, or its nodes have new identities.
+            with contextlib.suppress(QuorateError):
+                self.refresh_roster()
+                newest = self._fetch(key.name, None)
+                if (newest.committee, self._cluster.roster_hash) != (known.committee, roster):
+                    ask(newest)
+                    return None
+            return error
         return None
+
+    def _recall(self, key: Key) -> None:
+        """Reads the pinned state, so that neither silence nor a lie undoes a deletion that the home saw."""
+        watch = self._watches.get(key.name)
+        try:
+            watch.recall(self._states.pinned_state(key.name))
+        except (HomeError, VerificationError) as error:
+            watch.note_failure(error)
 
     def _with_last_state(self, key: Key) -> Key:
         """Gives a key its pinned state. Only for a deletion it asks, since that may have been cancelled."""
-        seen = self._with_state(key, None) if key.purpose == "decrypt" else key
-        if seen._refusal is None:
-            return seen
-        return self._with_state(key, self._try_state(key.name, partial(self._shown_states, key.name)))
+        self._recall(key)
+        refusal = self._watches.get(key.name).refusal(key.version)
+        if refusal is not None and refusal.error_code != "disabled":
+            self._learn(key, partial(self._shown_states, key.name))
+        return self._watched(key)
 
-    def _with_state(self, key: Key, shown: Shown | None) -> Key:
-        """Judges a key by the shown state, or else by the pin: no silence or lie undoes a seen deletion."""
-        if shown is not None:
-            state, receipts = shown.state(key.name), len(shown.destroyers(key.name, key.version))
-        else:
-            try:
-                state, receipts = self._states.pinned_state(key.name), 0
-            except (HomeError, VerificationError) as error:
-                log.warning("the pin of the state of %s is unusable: %s", key.name, error)
-                return key
-        now, nodes = int(self._clock() * 1000), len(self._cluster.roster.nodes)
-        refusal = _deletion.refusal(state, key.version, now=now, receipts=receipts, nodes=nodes)
-        return key._with_verdict(refusal, _deletion.warning(state, key.version))
+    def _watched(self, key: Key) -> Key:
+        return self._watches.handle(key, self._renew) if key.purpose in _LOCAL else key
+
+    def _renew(self, key: Key) -> None:
+        """Asks for the state of a handle's key, and for a newer roster, which can void versions."""
+        with contextlib.suppress(PartyError, VerificationError):
+            self.refresh_roster()
+        self._learn(key, partial(self._shown_states, key.name))
+        if self._verdicts.judge(key.birth) is Verdict.VOID:
+            self._watches.get(key.name).void.add(key.public_key)
 
     def _record(self, name: str, version: int | None) -> Key:
         """Looks a key up without its state. The newest pin stands in for a cluster that does not answer."""
@@ -501,13 +543,16 @@ class Client(_Records):
     def signing_key(self, name: str) -> Key:
         """Returns the version that signs: the newest, unless the key's versions are published ahead."""
         newest = self.key(name)
-        return newest if newest.version == 1 else self._signer(newest, self._last_state(newest.name))
+        if newest.version == 1 or newest.purpose != "sign":
+            return newest
+        signer = self._signer(newest, self._states.pinned_state(newest.name))
+        return newest if signer is newest else self._watched(signer)
 
     @on_either_engine
     def verification_key(self, name: str, version: int | None = None) -> Key:
         """Returns a version (default: the one that signs). Raises `SignatureError` for a retired one.
 
-        It takes one round trip. If the cluster does not answer, the last state that the client saw decides.
+        It takes one round trip. In an outage, the last state that the client saw decides for three days.
         """
         key, is_retired = self._key_with_status(name, version)
         if is_retired:
@@ -551,18 +596,11 @@ class Client(_Records):
 
     def _key_with_status(self, name: str, version: int | None) -> tuple[Key, bool]:
         """Returns a version (default: the one that signs), and whether it is retired."""
-        began = time.monotonic()
-        with self._asking_ahead(check_key_name(name), version, PURPOSES.values()):
-            key = self.key(name, version)
-            has_state = key.purpose == "decrypt" and version is None  # that look-up has just pinned it
-            try:
-                shown = None if has_state else self._state_for_use(name, key, began)
-            except PartyError:  # a lie about the state is no outage, so the pin must not hide it
-                shown = None
-        state = self._states.pinned_state(key.name) if shown is None else shown.state(key.name)
-        if version is None:
-            key = self._signer(key, state)
-        return key, state.is_retired(key.version)
+        key = self.signing_key(name) if version is None else self.key(name, version)
+        if self._watches.get(key.name).state.is_retired(key.version):
+            return key, True
+        key._must_count()
+        return key, False
 
     @on_either_engine
     def list_keys(self) -> list[KeySummary]:
@@ -766,8 +804,8 @@ class Client(_Records):
         decrypts, the encryption itself is local. A key that wraps needs a quorum and a grant, and its
         ciphertexts are 192 bytes shorter.
 
-        A key that awaits deletion or is destroyed raises `RefusedError`. Offline or without a grant, the last
-        state that the client saw decides, so data can be lost to a deletion that it has not seen.
+        A version that is disabled, awaits deletion or is destroyed raises `RefusedError`. In an outage, the
+        last state that the client saw decides for three days.
         """
         return self.encrypt_batch(key, [plaintext], context)[0][0]
 
@@ -823,8 +861,9 @@ class Client(_Records):
     def _encryption_key(self, key: str | Key) -> Key:
         if isinstance(key, Key):
             # The client may know a newer epoch than the handle does.
-            return self._version(*key._as_target(self._cluster))
-        public = self.key(key)
+            public = self._watched(self._version(*key._as_target(self._cluster)))
+        else:
+            public = self.key(key)
         public.must_seal()
         return public
 
@@ -1208,7 +1247,7 @@ class Client(_Records):
         return self._following_rotation(key, version, work)
 
     def _following_rotation(self, key: str, version: int | None, work: Callable[[Key], T]) -> T:
-        public = self.key(key, version)
+        public = self._look_up(key, version, ())
         if version is None and public.version > 1:
             public = self._signer(public, self._states.pinned_state(public.name))
         retries = Retries(self._timeout)
@@ -1376,8 +1415,7 @@ class Client(_Records):
         It needs no quorum, and refuses the same keys as `encrypt`. The ciphertext is as long as the modulus,
         and names neither key nor version. Pass `version` and store it, or `decrypt_oaep` has to search.
         """
-        public = self.key(key) if version is None else self._key_with_state(check_key_name(key), version)
-        return public.encrypt_oaep(plaintext, oaep=oaep)
+        return self.key(key, version).encrypt_oaep(plaintext, oaep=oaep)
 
     def decrypt_oaep(
         self,
@@ -1425,7 +1463,7 @@ class Client(_Records):
     @on_either_engine
     def jwks(self, key: str, *, algorithm: str | None = None) -> dict[str, list[dict[str, str]]]:
         """Returns the JSON Web Key Set of all versions that are not retired. It needs the cluster."""
-        name = self.key(key).name
+        name = self._look_up(key, None, ()).name
         newest = self._fetch(name, None, fresh=True)
         newest.must_allow("sign")
         state = self.key_state(name)

@@ -201,7 +201,7 @@ class WrongPurposeError(QuorateError):
 class RefusedError(QuorateError):
     """So many nodes refused, under their signatures, that a quorum is out of reach.
 
-    Without `nodes`, the client has refused to encrypt under a key that awaits deletion or is destroyed.
+    Without `nodes`, the client has refused to encrypt under a version that is disabled or deleted.
     """
 
     exit_code = 3

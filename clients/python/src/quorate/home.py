@@ -23,10 +23,11 @@ from .certificate import KeyRecord
 from .errors import CodecError, HomeError
 from .files import STATE_VARIABLE, keep
 from .hashing import H, Identity
+from .key_state import KeyState
 from .memberships import Memberships
 from .orders import Front
 from .roster import Cluster, parse_chain
-from .wire import Reader, Signed, armor, check_endpoint, prefixed, u8, u16, unarmor
+from .wire import Reader, Signed, armor, check_endpoint, prefixed, u8, u16, u64, unarmor
 from .workload import Renewal, Workload
 
 T = TypeVar("T")
@@ -73,6 +74,14 @@ def parse_state_pin(text: str) -> Signed:
     order = Signed.read(r)
     r.finish()
     return order
+
+
+def _parse_confirmation_pin(text: str) -> tuple[KeyState, int]:
+    r = Reader(unarmor("QUORATE PIN", text))
+    r.kind("QCFP")
+    pin = KeyState.read(r), r.u64("time")
+    r.finish()
+    return pin
 
 
 def _parse_seal_pin(text: str) -> bytes:
@@ -276,6 +285,14 @@ class Home:
 
     def put_state_pin(self, name: str, order: Signed) -> None:
         self._put(name, "state", state_pin_text(order))
+
+    def confirmation_pin(self, name: str) -> tuple[KeyState, int] | None:
+        """Returns the public part of a key's state, and the time at which nodes last showed it."""
+        return self._pinned(name, "confirmed", _parse_confirmation_pin)
+
+    def put_confirmation_pin(self, state: KeyState, at: int) -> None:
+        data = b"QCFP" + u16(1) + state.to_bytes() + u64(at)
+        self._put(state.name, "confirmed", armor("QUORATE PIN", data))
 
     def alias_pin(self, alias: str) -> Signed | None:
         """The order that made an alias mean a key when it was last used."""

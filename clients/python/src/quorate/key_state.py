@@ -15,6 +15,8 @@ MAX_TAGS = 32
 MAX_ALIASES = 16
 #: How long a key waits for its deletion at most.
 MAX_WAIT = 30 * DAY
+#: The tag that lists deleted versions.
+DELETION_TAG = "quorate:delete-versions"
 _TAG_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._/:-]*")
 
 
@@ -42,7 +44,7 @@ class KeyState:
         ascending(tags, "tags", lambda t: t[0])
         aliases = r.many(MAX_ALIASES, "aliases", Reader.key_name)
         ascending(aliases, "aliases", str)
-        disabled, deletion = _read_disabled(r), r.option("deletion", lambda r: r.u64("deletion"))
+        disabled, deletion = read_versions(r), r.option("deletion", lambda r: r.u64("deletion"))
         return cls(name, revision, description, tuple(tags), tuple(aliases), disabled, deletion)
 
     def to_bytes(self) -> bytes:
@@ -77,6 +79,11 @@ class KeyState:
         """Orders states as nodes do: by revision, and then one that keeps the key above a deletion."""
         return self.revision, self.deletion is None
 
+    def public_part(self) -> KeyState:
+        """Returns the state with only its revision, its disabled versions and its deletions."""
+        tags = tuple(tag for tag in self.tags if tag[0] == DELETION_TAG)
+        return KeyState(self.name, self.revision, tags=tags, disabled=self.disabled, deletion=self.deletion)
+
     def is_retired(self, version: int) -> bool:
         """Returns whether a version is disabled, or the key awaits its deletion."""
         return self.deletion is not None or self.disabled is None or version in self.disabled
@@ -108,7 +115,7 @@ def _read_tag(r: Reader) -> tuple[str, str]:
     return name, value
 
 
-def _read_disabled(r: Reader) -> tuple[int, ...] | None:
+def read_versions(r: Reader) -> tuple[int, ...] | None:
     kind = r.u8("disabled versions")
     if kind == 2:
         return None

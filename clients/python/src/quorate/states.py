@@ -136,10 +136,14 @@ class Shown:
     def state(self, name: str) -> KeyState:
         return self.orders[name].state if name in self.orders else KeyState(name)
 
-    def destroyers(self, name: str, version: int) -> set[int]:
-        """Returns the nodes that have signed the destruction of a version, alone or with its key."""
-        alone = {node for node, *named in self.destroyed_versions if named == [name, version]}
-        return alone | {receipt.node for receipt in self.destroyed if receipt.key == name}
+    def destruction(self, name: str) -> list[tuple[int, ...] | None]:
+        """Returns the versions of a key that each node has signed to have destroyed; `None` for all."""
+        by_node: dict[int, tuple[int, ...]] = {}
+        for node, key, version in self.destroyed_versions:
+            if key == name:
+                by_node[node] = (*by_node.get(node, ()), version)
+        whole = dict.fromkeys(receipt.node for receipt in self.destroyed if receipt.key == name)
+        return list((by_node | whole).values())
 
 
 class States:

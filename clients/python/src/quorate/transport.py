@@ -59,9 +59,15 @@ MAX_MESSAGE = 16 * 1024 * 1024
 MAX_HEADERS = 16 * 1024
 NOT_FOUND, LATE, DENIED, UNIMPLEMENTED, UNAVAILABLE = 5, 4, 7, 12, 14
 #: The services of the methods that are not in `Keys`.
-SERVICES = {"ReadSeal": "Authority", "ExchangeToken": "Issuer", "Call": "Board", "Submit": "Orders"}
+SERVICES = {
+    "ReadSeal": "Authority",
+    "ExchangeToken": "Issuer",
+    "Call": "Board",
+    "Submit": "Orders",
+    "Changes": "News",
+}
 #: Methods that wait for single nodes or a whole ceremony. They get connections of their own.
-SLOW_METHODS = ("Call", "Submit")
+SLOW_METHODS = ("Call", "Submit", "Changes")
 #: The most idle connections that are kept for them.
 MAX_SPARES = 8
 #: The seconds for a connection that only shows that a coordinator answers.

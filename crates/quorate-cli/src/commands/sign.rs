@@ -362,8 +362,8 @@ impl Signer<'_> {
 }
 
 pub(super) async fn key(client: &Client, name: &str, number: Option<u32>) -> Result<Key, Failure> {
-    let Some(version) = version(number)? else { return Ok(client.signing_key(name).await?) };
-    Ok(client.key_version(name, version).await?)
+    let Some(version) = version(number)? else { return Ok(client.signing_record(name).await?) };
+    Ok(client.version_record(name, version).await?)
 }
 
 fn version(number: Option<u32>) -> Result<Option<KeyVersion>, Failure> {

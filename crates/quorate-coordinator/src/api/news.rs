@@ -1,12 +1,12 @@
 //! The service `News`, which relays a client's question to a node.
 
 use crate::{state::State, timing};
-use quorate_board::news::Question;
+use quorate_board::news::AnyQuestion;
 use quorate_rpc::{
     Deadline, Fault, Peer,
     v1::{NewsRequest, NewsResponse, news_server::News},
 };
-use quorate_types::{Format, NodeIndex};
+use quorate_types::NodeIndex;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -23,9 +23,10 @@ impl News for NewsService {
         let deadline = Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT);
         let peer = Peer::from_request(&request).map(|peer| peer.key);
         let NewsRequest { node, question } = request.into_inner();
-        let parsed = Question::from_bytes(&question).map_err(|e| Fault::invalid(e.to_string()))?;
+        let parsed =
+            AnyQuestion::from_bytes(&question).map_err(|e| Fault::invalid(e.to_string()))?;
         // The node sees only the coordinator, and tells the viewer the names of its keys.
-        if peer != Some(parsed.viewer.key) {
+        if peer != Some(parsed.viewer().key) {
             return Err(Fault::denied("a client asks for news as itself").into());
         }
         let node = quorate_rpc::index("node", node).map_err(Fault::from)?;

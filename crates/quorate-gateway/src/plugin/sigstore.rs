@@ -73,9 +73,9 @@ async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value>
     let rpc = [&options["rpcOptions"], &call["initOptions"]["rpcOptions"]];
     let (name, version) = reference(text(call, "/initOptions/keyResourceID")?, rpc)?;
     let mut key = match version {
-        Some(version) => client.key_version(name, version).await?,
+        Some(version) => client.version_record(name, version).await?,
         None if method == "createKey" => create_key(client, name, call).await?,
-        None => client.signing_key(name).await?,
+        None => client.signing_record(name).await?,
     };
     check_suite(&key)?;
     // Nodes refuse a retired version themselves, but only signing asks them.
@@ -134,7 +134,7 @@ fn reference<'a>(resource: &'a str, rpc: [&Value; 2]) -> Result<(&'a str, Option
 
 /// Creates a key under a mandate. Like other key services, returns an existing one as it is.
 async fn create_key(client: &Client, name: &str, call: &Value) -> Result<Key> {
-    match client.signing_key(name).await {
+    match client.signing_record(name).await {
         // A mandate hides from clients whether a name is taken.
         Err(error) if matches!(error, Error::UnknownKey { .. }) || error.is_denied() => {}
         found => return Ok(found?),
@@ -151,7 +151,7 @@ async fn create_key(client: &Client, name: &str, call: &Value) -> Result<Key> {
         return Err(reason.into());
     };
     match client.mandated().create_with_suite(name, Purpose::Sign, suite).await {
-        Err(MandateError::Exists(_)) => Ok(client.signing_key(name).await?),
+        Err(MandateError::Exists(_)) => Ok(client.signing_record(name).await?),
         created => Ok(created?),
     }
 }

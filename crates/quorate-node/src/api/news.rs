@@ -2,7 +2,7 @@
 
 use super::Api;
 use crate::views::news;
-use quorate_board::news::Question;
+use quorate_board::news::AnyQuestion;
 use quorate_rpc::{
     Fault,
     v1::{
@@ -19,13 +19,16 @@ impl News for Api {
         &self,
         request: Request<NewsRequest>,
     ) -> Result<Response<NewsResponse>, Status> {
-        let question = Question::from_bytes(&request.get_ref().question);
+        let question = AnyQuestion::from_bytes(&request.get_ref().question);
         let question = question.map_err(|e| Fault::invalid(e.to_string()))?;
         // A client asks as itself. A coordinator has compared the viewer with its own caller.
-        if question.viewer.key != self.peer(&request)? {
+        if question.viewer().key != self.peer(&request)? {
             self.conductor("news", &request)?;
         }
-        let answer = self.run("news", move |core| Ok(news::answer(core, &question)?.to_bytes()));
+        let answer = self.run("news", move |core| match question {
+            AnyQuestion::Changes(question) => Ok(news::answer(core, &question)?.to_bytes()),
+            AnyQuestion::Retirement(question) => Ok(news::retirement(core, &question)?.to_bytes()),
+        });
         Ok(Response::new(NewsResponse { answer: answer.await?, failure: None }))
     }
 }

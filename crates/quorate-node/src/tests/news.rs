@@ -5,6 +5,7 @@ use crate::{clock::Clock, journal::Journal, orders, records::tag, views::news};
 use quorate_board::{
     call::Viewer,
     news::{Answer, Coverage, Cursor, Mark, Question},
+    retirement,
 };
 use quorate_store::{Batch, MemStore, Store, Tree};
 use quorate_types::*;
@@ -96,9 +97,36 @@ fn marks_show_only_what_lookups_would() {
     let [key, alias, free] = marks(50).try_into().unwrap();
     assert_eq!(alias, Mark { alias_of: Some(KEY.parse().unwrap()), ..key.clone() });
     assert_eq!((key.is_own, key.state.revision, free), (true, 1, Mark::BLANK));
-    let public = Mark { version: 1, epoch: key.epoch, ..Mark::BLANK };
+    let public = Mark { version: 1, epoch: key.epoch, state: key.state, ..Mark::BLANK };
     assert_eq!(marks(51), [public, Mark::BLANK, Mark::BLANK]);
     assert_eq!(marks(59), [Mark::BLANK; 3], "a stranger");
+}
+
+#[test]
+fn retirement_is_public_and_tags_are_not() {
+    let world = World::with_key();
+    let initial = SetKeyState::initial(KEY.parse().unwrap());
+    let public = SetKeyState { revision: 1, disabled: Disabled::All, ..initial };
+    let state = SetKeyState {
+        description: "salaries".into(),
+        tags: vec![Tag {
+            name: TagName::new("team").unwrap(),
+            value: TagValue::new("hr").unwrap(),
+        }],
+        aliases: vec!["pay".parse().unwrap()],
+        ..public.clone()
+    };
+    submit(&world, Action::SetKeyState(state));
+    let shown = |client, name: &str| {
+        let Question { nonce, viewer, .. } = question(client, None, &[]);
+        let question = retirement::Question { nonce, viewer, name: name.parse().unwrap() };
+        let answer = news::retirement(&world.nodes[0].core, &question).unwrap();
+        let (fingerprint, roster) = (world.cluster.fingerprint(), world.cluster.roster());
+        assert!(answer.answers(&question.to_bytes(), fingerprint, roster));
+        answer.body.state
+    };
+    assert_eq!(shown(51, KEY), Some(public));
+    assert_eq!([shown(51, "pay"), shown(51, "free"), shown(59, KEY)], [None, None, None]);
 }
 
 #[test]

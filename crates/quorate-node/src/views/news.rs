@@ -6,31 +6,28 @@ use crate::{
     access::{self, Access, mandates},
     core::Core,
     journal::Change,
-    lifecycle::states,
+    lifecycle::{states, versions},
     orders,
     records::{self, Read, RecordError, Scan, tag},
 };
 use quorate_board::{
+    call::Viewer,
     news::{Answer, Coverage, Cursor, MAX_NAMES, Mark, Question},
     posting::hash_of,
+    retirement,
 };
 use quorate_ceremony::Standing;
 use quorate_rpc::{Fault, v1::NodeSummary};
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    Attested, Format, Grantee, GroupName, Hash, KeyName, KeyVersion, Part, Writer, history::Topic,
-    mandate::is_mandated,
+    Attested, Disabled, Format, Grantee, GroupName, Hash, KeyName, KeyVersion, Part, Purpose,
+    SetKeyState, Writer, history::Topic, mandate::is_mandated,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Answers a question whose viewer the caller may speak for. Blocks.
 pub(crate) fn answer(core: &Core, question: &Question) -> Result<Attested<Answer>, Fault> {
-    // A node in quarantine may lack orders, and must not vouch that there are none.
-    if core.state() != "serving" {
-        return Err(Fault::unavailable(format!("the node does not serve: {}", core.state())));
-    }
-    let statements: Vec<_> = question.viewer.statements.iter().map(Format::to_bytes).collect();
-    let answer = match Reader::new(core, question.viewer.key, &statements) {
+    let answer = match reader(core, &question.viewer)? {
         Some(reader) => tell(core, &reader, question)?,
         // A revoked client gets this signed, since a coordinator could invent a refusal.
         None => {
@@ -45,6 +42,48 @@ pub(crate) fn answer(core: &Core, question: &Question) -> Result<Attested<Answer
         }
     };
     Ok(core.local.attest(&question.to_bytes(), answer))
+}
+
+/// Says which versions of a key are retired, to a viewer whom the caller may speak for. Blocks.
+pub(crate) fn retirement(
+    core: &Core,
+    question: &retirement::Question,
+) -> Result<Attested<retirement::Answer>, Fault> {
+    let answer = match reader(core, &question.viewer)? {
+        Some(reader) => retired(&core.access, &reader, &question.name),
+        None => Ok(retirement::Answer::BLANK),
+    };
+    Ok(core.local.attest(&question.to_bytes(), answer.map_err(|e| e.fault(&core.local))?))
+}
+
+/// Identifies a viewer; `None` for a stranger or a revoked client.
+fn reader(core: &Core, viewer: &Viewer) -> Result<Option<Reader>, Fault> {
+    // A node in quarantine may lack orders, and must not vouch that there are none.
+    if core.state() != "serving" {
+        return Err(Fault::unavailable(format!("the node does not serve: {}", core.state())));
+    }
+    let statements: Vec<_> = viewer.statements.iter().map(Format::to_bytes).collect();
+    Ok(Reader::new(core, viewer.key, &statements))
+}
+
+fn retired(access: &Access, reader: &Reader, name: &KeyName) -> Read<retirement::Answer> {
+    let store = &*access.local.store;
+    let Some(newest) = records::newest_version(store, name)? else {
+        return Ok(retirement::Answer::BLANK);
+    };
+    let is_shown = is_public(store, name, newest)? || is_own(access, reader, name)?;
+    if !is_shown || !has_public_key(store, name, newest)? {
+        return Ok(retirement::Answer::BLANK);
+    }
+    let state = match states::held(store, name)? {
+        Some(held) => retirement::public_part(&held.state),
+        None => SetKeyState::initial(name.clone()),
+    };
+    let destroyed = match states::tombstone(store, name)? {
+        Some(_) => Disabled::All,
+        None => Disabled::Versions(versions::tombstones(store, name)?.into_keys().collect()),
+    };
+    Ok(retirement::Answer { state: Some(state), destroyed })
 }
 
 fn tell(core: &Core, reader: &Reader, question: &Question) -> Result<Answer, Fault> {
@@ -101,14 +140,18 @@ fn mark(access: &Access, reader: &Reader, name: &KeyName) -> Read<Mark> {
     let alias_of = states::alias(store, name)?;
     let key = alias_of.as_ref().unwrap_or(name);
     let mut mark = Mark { is_own: is_own(access, reader, key)?, ..Mark::BLANK };
+    let mut shows_state = mark.is_own;
     if let Some(version) = records::newest_version(store, key)?
         && (mark.is_own || (alias_of.is_none() && is_public(store, key, version)?))
     {
         mark.version = version.get();
         mark.epoch = records::epochs(store, key, version)?.in_force.map_or(0, |epoch| epoch.number);
+        shows_state = shows_state || has_public_key(store, key, version)?;
+    }
+    if shows_state {
+        mark.state = states::held(store, key)?.map_or(mark.state, |held| held.state.rank());
     }
     if mark.is_own {
-        mark.state = states::held(store, key)?.map_or(mark.state, |held| held.state.rank());
         mark.access = access::held(store, key)?.map_or(0, |access| access.revision);
         mark.alias_of = alias_of;
     }
@@ -127,6 +170,12 @@ fn is_public(store: &dyn Store, key: &KeyName, newest: KeyVersion) -> Read<bool>
         }
     }
     Ok(true)
+}
+
+/// Returns whether clients encrypt or verify under a key without asking any node.
+fn has_public_key(store: &dyn Store, key: &KeyName, version: KeyVersion) -> Read<bool> {
+    let purpose = records::record(store, key, version)?.map(|r| r.certificate.public.purpose);
+    Ok(matches!(purpose, Some(Purpose::Decrypt | Purpose::Sign)))
 }
 
 /// Returns the groups into which operators or issuers put a reader, by name.

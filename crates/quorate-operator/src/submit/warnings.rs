@@ -54,7 +54,7 @@ impl Ordering<'_> {
         let key = Box::pin(self.operator.client().key_record(name.as_str())).await.ok();
         key.is_none_or(|key| key.public().purpose == Purpose::Decrypt).then(|| {
             format!(
-                "a sender with an offline home or an age recipient of an old version of {name} goes \
+                "a sender with an exported key or an age recipient of an old version of {name} goes \
                  on encrypting to it, unnoticed, and after its destruction that data is lost; give \
                  every sender the newest version first"
             )

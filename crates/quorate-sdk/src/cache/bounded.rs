@@ -68,26 +68,29 @@ impl BoundedCache {
         };
         let key = match state {
             _ if client.is_void(&key) => return None,
-            _ if !needs_state(&key) => key,
-            Some(Ok(state)) => client.0.with_state(key, state, 0),
+            _ if !needs_state(&key) => return Some(key),
+            Some(Ok(state)) => key.with_state(state),
             Some(Err(miss)) if miss.is_denial() => client.0.with_pinned_state(key),
             _ => return None,
         };
+        let key = client.watched(key);
         // Only the nodes' receipts tell whether a deletion has been carried out.
-        (!key.is_deleted()).then_some(key)
+        (key.deletion().is_none() && key.check_knowledge().is_ok()).then_some(key)
     }
 
     /// Caches the newest version of a key, which a lookup of `name` has just found. `is_denied` says
     /// that the client may not see its state.
     pub(crate) fn put(&self, name: &KeyName, key: &Key, is_denied: bool) {
         for name in [name, key.name()] {
-            self.keys.cache_key(name.to_string(), key.clone().without_state());
+            self.keys.cache_key(name.to_string(), key.clone());
         }
+        let rank = self.keys.client.0.watch(key.name()).state().rank();
         if let Some(cached) = self.keys.cache().get_mut(key.name().as_str()) {
             match key.state() {
                 _ if is_denied => {
                     let denial = Error::party("the cluster", Fault::denied("no grant"));
                     cached.state = Some(Err(denial.into()));
+                    cached.public_rank = rank;
                 }
                 Some(state) => cached.remember(state.clone()),
                 None => {}

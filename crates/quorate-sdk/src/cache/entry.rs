@@ -6,7 +6,9 @@ use super::{
 };
 use crate::{key::Key, timing::GRANT_CHECK};
 use quorate_board::news::Mark;
-use quorate_types::{Cluster, KeyName, KeyVersion, Millis, NodeIndex, SetAccess, SetKeyState};
+use quorate_types::{
+    Cluster, KeyName, KeyVersion, Millis, NodeIndex, SetAccess, SetKeyState, StateRank,
+};
 use std::time::{Duration, Instant};
 
 pub(super) struct CachedKey {
@@ -14,6 +16,8 @@ pub(super) struct CachedKey {
     /// Fetched only for the keys whose state a caller asks about. A failure is kept until the next
     /// refresh, so that not every request waits for a cluster that is away.
     pub(super) state: Option<Result<SetKeyState, Miss>>,
+    /// The rank of the state that the members have signed, if the client has no grant.
+    pub(super) public_rank: StateRank,
     pub(super) last_used: Instant,
     pub(super) freshness: Freshness,
     /// Whether the last lookup has failed for more than an outage. Each caller then repeats it,
@@ -39,6 +43,7 @@ impl CachedKey {
             grant_due: is_born_with_end(&newest).then_some(now),
             newest,
             state: None,
+            public_rank: Mark::BLANK.state,
             last_used: now,
             freshness: Freshness::new(now),
             is_refused: false,
@@ -71,7 +76,16 @@ impl CachedKey {
 
     pub(super) fn view(&self) -> View {
         let key = (self.newest.name().clone(), self.newest.version());
-        View { key, state: describe_state(self.state.as_ref()) }
+        View { key, state: self.described_state() }
+    }
+
+    fn described_state(&self) -> State {
+        match &self.state {
+            None => State::Unasked,
+            Some(Ok(state)) => State::Known(state.rank()),
+            Some(Err(miss)) if miss.is_denial() => State::Denied(self.public_rank),
+            Some(Err(_)) => State::Unknown,
+        }
     }
 
     /// Returns whether the entry has a key or a state that a view lacks.
@@ -96,7 +110,7 @@ impl CachedKey {
         mark: Mark,
         asked: Instant,
     ) {
-        let cached = describe(&self.newest, self.state.as_ref(), name, cluster);
+        let cached = describe(&self.newest, self.described_state(), name, cluster);
         let earlier = self.freshness.mark(node).map_or(0, |earlier| earlier.access);
         if cached.members.contains(&node) && mark.is_own && mark.access != earlier {
             self.grant_due = Some(asked);
@@ -105,7 +119,7 @@ impl CachedKey {
     }
 
     pub(super) fn review(&mut self, name: &str, cluster: &Cluster, feeds: &Feeds, pause: Duration) {
-        let cached = describe(&self.newest, self.state.as_ref(), name, cluster);
+        let cached = describe(&self.newest, self.described_state(), name, cluster);
         let now = Instant::now();
         self.freshness.review(&cached, feeds, pause, now);
         if self.freshness.verdict == Verdict::Polled {
@@ -115,21 +129,16 @@ impl CachedKey {
 
     /// Returns the epoch to which the shares have moved, if nothing else has changed.
     pub(super) fn later_epoch(&self, name: &str, cluster: &Cluster) -> Option<u64> {
-        self.freshness.later_epoch(&describe(&self.newest, self.state.as_ref(), name, cluster))
+        self.freshness.later_epoch(&describe(&self.newest, self.described_state(), name, cluster))
     }
 
     /// Returns whether `t` members sign something that the entry lacks.
     pub(super) fn is_behind(&self, name: &str, cluster: &Cluster) -> bool {
-        self.freshness.is_behind(&describe(&self.newest, self.state.as_ref(), name, cluster))
+        self.freshness.is_behind(&describe(&self.newest, self.described_state(), name, cluster))
     }
 }
 
-fn describe<'a>(
-    key: &'a Key,
-    state: Option<&Result<SetKeyState, Miss>>,
-    name: &str,
-    cluster: &Cluster,
-) -> Cached<'a> {
+fn describe<'a>(key: &'a Key, state: State, name: &str, cluster: &Cluster) -> Cached<'a> {
     let committee = &key.public().committee;
     // A node that has replaced a member has none of its records.
     let members = committee.members().iter().filter(|m| cluster.names(m.index, &m.identity));
@@ -137,18 +146,9 @@ fn describe<'a>(
         alias_of: Some(key.name()).filter(|own| own.as_str() != name),
         version: key.version().get(),
         epoch: key.public().epoch.number,
-        state: describe_state(state),
+        state,
         members: members.map(|member| member.index).collect(),
         threshold: committee.threshold().as_usize(),
-    }
-}
-
-fn describe_state(state: Option<&Result<SetKeyState, Miss>>) -> State {
-    match state {
-        None => State::Unasked,
-        Some(Ok(state)) => State::Known(state.rank()),
-        Some(Err(miss)) if miss.is_denial() => State::Denied,
-        Some(Err(_)) => State::Unknown,
     }
 }
 

@@ -26,8 +26,8 @@ pub(super) struct Cached<'a> {
 pub(super) enum State {
     Unasked,
     Known(StateRank),
-    /// The client has no grant.
-    Denied,
+    /// The client has no grant, and knows only the public part of the state with this rank.
+    Denied(StateRank),
     /// The lookup has failed.
     Unknown,
 }
@@ -112,7 +112,7 @@ impl Cached<'_> {
             State::Unasked => false,
             // An alias has no state of its own.
             State::Known(rank) => !mark.is_own || (self.alias_of.is_none() && mark.state > rank),
-            State::Denied => mark.is_own,
+            State::Denied(rank) => mark.is_own || mark.state > rank,
             State::Unknown => true,
         };
         let has_moved = self.alias_of.is_some() && self.alias_of != mark.alias_of.as_ref();

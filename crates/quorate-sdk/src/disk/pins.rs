@@ -13,7 +13,7 @@ use crate::{
 use quorate_host::sync;
 use quorate_types::{
     Attested, Canary, CodecError, Fingerprint, Format, Hash, KeyName, KeyRecord, KeyVersion,
-    NodeIndex, Order, Part, Reader, SignedOrder, Writer,
+    Millis, NodeIndex, Order, Part, Reader, SetKeyState, SignedOrder, Writer,
     armor::{self, Title},
     renewal_report::{RenewalQuery, RenewalReport},
 };
@@ -82,6 +82,27 @@ impl Format for StatePin {
     const KIND: &'static str = "QSPN";
 }
 
+/// The public part of a key's state, and the time by the client's clock at which nodes last showed it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ConfirmationPin {
+    pub(crate) state: SetKeyState,
+    pub(crate) at: Millis,
+}
+
+impl Part for ConfirmationPin {
+    fn write(&self, w: &mut Writer) {
+        self.state.write(w);
+        self.at.write(w);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { state: Part::read(r)?, at: Part::read(r)? })
+    }
+}
+
+impl Format for ConfirmationPin {
+    const KIND: &'static str = "QCFP";
+}
+
 /// A part of a seal. It is verified whenever it is read.
 struct SealPin(Vec<u8>);
 
@@ -126,6 +147,7 @@ pub(crate) struct Memory {
     keys: BTreeMap<(KeyName, KeyVersion), Pin>,
     /// The pinned orders, by the file names that they would have.
     states: BTreeMap<String, StatePin>,
+    confirmations: BTreeMap<KeyName, ConfirmationPin>,
     canaries: BTreeMap<NodeIndex, Canary>,
     /// The listing of each folder, by its position.
     listings: BTreeMap<usize, Listing>,
@@ -200,6 +222,22 @@ impl Pins {
 
     pub(crate) fn put_state(&self, name: &KeyName, pin: &StatePin) -> Result<(), PinError> {
         self.keep_state(format!("{}@state", file_name(name)), pin)
+    }
+
+    /// Returns the last confirmation of a key's state.
+    pub(crate) fn confirmation(&self, name: &KeyName) -> Result<Option<ConfirmationPin>, PinError> {
+        let known = self.lock().confirmations.get(name).cloned();
+        if known.is_some() { Ok(known) } else { self.read(&confirmation_file(name)) }
+    }
+
+    pub(crate) fn put_confirmation(&self, pin: &ConfirmationPin) -> Result<(), PinError> {
+        let name = &pin.state.name;
+        if self.write(&confirmation_file(name), pin)? {
+            self.lock().confirmations.remove(name);
+        } else {
+            self.lock().confirmations.insert(name.clone(), pin.clone());
+        }
+        Ok(())
     }
 
     /// Returns the newest known order about a key's grants.
@@ -396,6 +434,10 @@ impl Pins {
     fn lock(&self) -> MutexGuard<'_, Memory> {
         sync::lock(&self.memory)
     }
+}
+
+fn confirmation_file(name: &KeyName) -> String {
+    format!("{}@confirmed", file_name(name))
 }
 
 fn seal_file(nonce: &[u8; 32], part: u32) -> String {

@@ -59,6 +59,11 @@ impl Deletion {
         self.stage != Stage::Pending
     }
 
+    /// Returns whether its time has passed, and no node is known to have carried it out.
+    pub(crate) fn lacks_receipts(&self) -> bool {
+        self.stage == Stage::Due
+    }
+
     /// Returns the code, with its fields and the remedy that is left.
     #[must_use]
     pub fn diagnostic(&self) -> Diagnostic {

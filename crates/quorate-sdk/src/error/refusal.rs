@@ -8,7 +8,7 @@
 //! The list only carries details across the released signatures, which return `Error`. Whoever keeps
 //! a failure for longer keeps its diagnostic.
 
-use crate::error::{NodeRef, deletion::Deletion};
+use crate::error::{Error, NodeRef, deletion::Deletion};
 use quorate_host::sync;
 use quorate_types::{KeyName, KeyVersion, NodeIndex, RefusalReason, Why};
 use std::{
@@ -63,6 +63,14 @@ pub(crate) fn note(nodes: &[NodeRef], details: Details) {
     recent.push_back(Recent { address, nodes, details });
 }
 
+/// Returns the refusal that nodes would give for a disabled version, without any node.
+pub(crate) fn disabled(name: KeyName, version: KeyVersion) -> Error {
+    // The details are kept under the list's address, and only an allocated list has its own.
+    let nodes = Vec::with_capacity(1);
+    note(&nodes, Details { key: Some((name, version)), ..Details::default() });
+    Error::Refused { reason: RefusalReason::Disabled, nodes, item: None }
+}
+
 /// Returns the details of the refusal by `nodes`, or empty ones if they are no longer kept.
 pub(crate) fn details(nodes: &[NodeRef]) -> Details {
     let address = address(nodes);
@@ -78,7 +86,16 @@ pub(crate) fn details(nodes: &[NodeRef]) -> Details {
 
 /// Describes a refusal. An unmet condition or a wrong clock is more specific than the reason.
 pub(crate) fn rule(reason: RefusalReason, nodes: &[NodeRef]) -> String {
-    let Details { unmet, clock_ahead, deletion, .. } = details(nodes);
+    let Details { unmet, clock_ahead, deletion, key } = details(nodes);
+    if let Some((name, version)) = key
+        && reason == RefusalReason::Disabled
+        && nodes.is_empty()
+    {
+        return format!(
+            "version {version} of {name} is disabled: nobody could decrypt what you encrypt now; use \
+             another key or version, or ask an operator: quorate key enable {name}"
+        );
+    }
     unmet
         .map(|why| why.to_string())
         .or_else(|| deletion.map(|deletion| deletion.to_string()))
@@ -119,7 +136,6 @@ fn recent() -> MutexGuard<'static, VecDeque<Recent>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Error;
 
     fn refused(ahead: impl IntoIterator<Item = i64>) -> Error {
         let node = |index| NodeRef {

@@ -125,7 +125,9 @@ impl Error {
     }
 
     /// Creates the error for a key version whose birth the newest seal voids.
-    pub(crate) fn void_version(name: &KeyName, version: KeyVersion) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn void_version(name: &KeyName, version: KeyVersion) -> Self {
         Self::Invalid(format!(
             "{VOID_VERSION}{name} version {version} is not among those that operators kept when \
              they recovered or sealed the cluster; look the key up again for its newest version"

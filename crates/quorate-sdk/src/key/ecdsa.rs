@@ -73,7 +73,8 @@ impl Key {
         digest: &[u8; 32],
         signature: &Signature,
     ) -> Result<(), Error> {
-        verify_digest(&self.must_be_ecdsa()?, digest, signature).map_err(|e| self.mismatch(&e))
+        verify_digest(&self.must_be_ecdsa()?, digest, signature).map_err(|e| self.mismatch(&e))?;
+        self.check_verification()
     }
 
     /// Returns the public key, and refuses a key of another suite before any node is asked.

@@ -1,98 +1,139 @@
-//! The state that a look-up saw with a key, and what it means for encryption.
+//! What a key's state means for encryption and verification under a handle.
 
-use super::Key;
-use crate::error::{Error, deletion::Deletion};
-use quorate_recovery::is_hold_revision;
-use quorate_types::{KeyVersion, Purpose, SetKeyState};
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use super::{
+    Key,
+    watch::{Retired, Watch},
 };
+use crate::error::{Error, deletion::Deletion, refusal};
+use quorate_types::{KeyVersion, Purpose, SetKeyState};
+use std::sync::Arc;
 
-/// A key's state at the time of one look-up.
-#[derive(Debug)]
+/// A handle's link to the state of its key. The records that a client caches have none.
+#[derive(Clone, Debug, Default)]
 pub(super) struct SeenState {
-    state: SetKeyState,
-    deletion: Option<Deletion>,
-    has_warned: AtomicBool,
+    /// The whole state at the time of the look-up.
+    state: Option<Arc<SetKeyState>>,
+    watch: Option<Arc<Watch>>,
+    allows_retired: bool,
 }
 
 impl Key {
-    /// Returns the state that [`Client::key`](crate::Client::key) saw with a key that decrypts. It does
-    /// not change afterwards.
+    /// Returns the state that [`Client::key`](crate::Client::key) saw with a key that decrypts or signs.
+    /// Unlike [`Key::is_retired`], it does not change afterwards.
     ///
-    /// It is `None` if the client has never seen the state. For other purposes it may be `None` too,
-    /// since the nodes check the state at every request.
+    /// It is `None` if the client has never seen the state, which needs a grant. For other purposes it
+    /// may be `None` too, since the nodes check the state at every request.
     #[must_use]
     pub fn state(&self) -> Option<&SetKeyState> {
-        self.1.as_ref().map(|seen| &seen.state)
+        self.1.as_ref()?.state.as_deref()
     }
 
-    /// Decides whether to encrypt, by the state that was seen. For a disabled version it returns a
-    /// warning, once for each look-up. Not a stable interface.
+    /// Returns whether the client knows that this version is disabled, awaits deletion or is destroyed.
+    #[must_use]
+    pub fn is_retired(&self) -> bool {
+        self.retired().is_some()
+    }
+
+    /// Returns a handle that verifies whatever the key's state, as the check of an archive needs. It
+    /// still refuses to encrypt under a retired version.
+    #[must_use]
+    pub fn allowing_retired(mut self) -> Self {
+        self.seen_mut().allows_retired = true;
+        self
+    }
+
+    /// Refuses a version whose ciphertexts may be lost. Not a stable interface.
     ///
     /// # Errors
-    /// The deletion with which a new ciphertext would be lost.
+    /// As [`Key::encrypt`].
     #[doc(hidden)]
-    pub fn check_state(&self) -> Result<Option<String>, Deletion> {
-        self.1.as_ref().map_or(Ok(None), |seen| seen.check(self.version()))
+    pub fn check_encryption(&self) -> Result<(), Error> {
+        must_be_kept(self.1.as_deref(), self.version())?;
+        self.check_knowledge()
     }
 
-    /// Does [`Key::check_state`], and logs its warning.
-    pub(crate) fn must_be_kept(&self) -> Result<(), Error> {
-        must_be_kept(self.1.as_deref(), self.version())
+    /// Refuses a version whose signatures no longer count. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`Error::Signature`] for a retired version; otherwise as [`Key::check_knowledge`].
+    #[doc(hidden)]
+    pub fn check_verification(&self) -> Result<(), Error> {
+        if self.1.as_ref().is_some_and(|seen| seen.allows_retired) {
+            return Ok(());
+        }
+        if self.is_retired() {
+            return Err(self.retired_signature());
+        }
+        self.check_knowledge()
     }
 
-    pub(crate) fn is_deleted(&self) -> bool {
-        self.1.as_ref().is_some_and(|seen| seen.deletion.is_some())
+    /// Refuses a version of which the client cannot tell whether it is retired. Not a stable interface.
+    ///
+    /// # Errors
+    /// If its knowledge is three days old, the cluster withholds the state, or the version is void.
+    #[doc(hidden)]
+    pub fn check_knowledge(&self) -> Result<(), Error> {
+        self.watch().map_or(Ok(()), |watch| watch.check_knowledge(self.public_key()))
     }
 
-    pub(crate) fn without_state(self) -> Self {
+    /// Returns the known deletion of this version. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deletion(&self) -> Option<Deletion> {
+        let Retired::Deleted(deletion) = self.retired()? else { return None };
+        Some(deletion)
+    }
+
+    /// Returns whether a recovery holds the key. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.retired() == Some(Retired::Held)
+    }
+
+    fn retired(&self) -> Option<Retired> {
+        self.watch()?.retired(self.version())
+    }
+
+    pub(crate) fn watch(&self) -> Option<&Arc<Watch>> {
+        self.1.as_ref()?.watch.as_ref()
+    }
+
+    pub(crate) fn unwatched(self) -> Self {
         Self(self.0, None)
     }
 
-    pub(crate) fn with_state(self, state: SetKeyState, deletion: Option<Deletion>) -> Self {
-        Self(self.0, Some(Arc::new(SeenState { state, deletion, has_warned: false.into() })))
+    pub(crate) fn with_watch(mut self, watch: Arc<Watch>) -> Self {
+        self.seen_mut().watch = Some(watch);
+        self
+    }
+
+    pub(crate) fn with_state(mut self, state: SetKeyState) -> Self {
+        self.seen_mut().state = Some(Arc::new(state));
+        self
+    }
+
+    fn seen_mut(&mut self) -> &mut SeenState {
+        Arc::make_mut(self.1.get_or_insert_default())
     }
 }
 
-impl SeenState {
-    fn check(&self, version: KeyVersion) -> Result<Option<String>, Deletion> {
-        let Self { state, deletion, has_warned } = self;
-        if let Some(deletion) = deletion {
-            return Err(deletion.clone());
-        }
-        // Disabling can be undone at any time, so it only deserves a warning.
-        if !state.disabled.includes(version) || has_warned.swap(true, Ordering::Relaxed) {
-            return Ok(None);
-        }
-        let name = &state.name;
-        // Enabling a held key by hand would skip the review of its access.
-        let remedy = match is_hold_revision(state.revision) {
-            true => "operators confirm the recovery: quorate recovery confirm DIR".to_owned(),
-            false => format!("quorate key enable {name}"),
-        };
-        Ok(Some(format!("{name} is disabled: nobody decrypts with it until {remedy}")))
-    }
-}
-
-/// Returns whether encryption under a key asks no node, so that only the client can refuse it.
+/// Returns whether encryption or verification under a key asks no node, so that only the client can
+/// refuse it.
 pub(crate) fn is_local(key: &Key) -> bool {
-    key.public().purpose == Purpose::Decrypt
+    matches!(key.public().purpose, Purpose::Decrypt | Purpose::Sign)
 }
 
 pub(super) fn must_be_kept(seen: Option<&SeenState>, version: KeyVersion) -> Result<(), Error> {
-    if let Some(warning) = seen.map_or(Ok(None), |seen| seen.check(version))? {
-        tracing::warn!(target: "quorate_client::key::state", "{warning}");
-    }
-    Ok(())
+    seen.and_then(|seen| seen.watch.as_ref()).map_or(Ok(()), |watch| refuse_retired(watch, version))
 }
 
-/// Returns whether nodes refuse a version: it is disabled, awaits deletion or is destroyed. Not a stable
-/// interface.
-#[doc(hidden)]
-#[must_use]
-pub fn is_retired(state: &SetKeyState, version: KeyVersion) -> bool {
-    // A version that is deleted on its own is disabled too.
-    state.deletion.is_some() || state.disabled.includes(version)
+/// Refuses to encrypt under a version that is known to be retired.
+pub(crate) fn refuse_retired(watch: &Watch, version: KeyVersion) -> Result<(), Error> {
+    match watch.retired(version) {
+        // Writers should outlast a recovery, and their ciphertexts open once it is confirmed.
+        None | Some(Retired::Held) => Ok(()),
+        Some(Retired::Disabled) => Err(refusal::disabled(watch.name.clone(), version)),
+        Some(Retired::Deleted(deletion)) => Err(deletion.into()),
+    }
 }

@@ -27,6 +27,8 @@ impl Client {
         name: &str,
         mut check: impl FnMut(&Key) -> Result<(), Error>,
     ) -> Result<Key, Error> {
+        // A retired version is tried too, so that the refusal can give the true reason.
+        let mut check = |key: &Key| check(&key.clone().allowing_retired());
         let (signer, status) = self.key_with_status(name, None).await?;
         let mismatch = match check(&signer) {
             Ok(()) if status.is_retired => return Err(signer.retired_signature()),
@@ -91,7 +93,7 @@ impl Client {
         }
         let (state, _) = self.last_state(&newest).await?;
         let mut versions = self.versions(&newest).await?;
-        versions.retain(|key| !crate::key::state::is_retired(&state, key.version()));
+        versions.retain(|key| !crate::key::watch::is_retired(&state, key.version()));
         versions.reverse();
         Ok(if versions.is_empty() { vec![newest] } else { versions })
     }

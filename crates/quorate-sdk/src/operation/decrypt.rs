@@ -233,6 +233,7 @@ impl Client {
         to: &Key,
         to_context: &EncryptionContext,
     ) -> Result<Vec<u8>, Error> {
+        self.0.renew_overdue(to).await;
         to.must_seal()?;
         let plaintext: Plaintext = self.decrypt(ciphertext, context).await?;
         self.encrypt(to, &plaintext, to_context).await

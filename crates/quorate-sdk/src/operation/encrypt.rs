@@ -35,9 +35,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::WrongPurpose`] for a key that does neither; [`Error::Refused`] for one that awaits
-    /// deletion or is destroyed, as far as [`Key::state`] or the nodes show; otherwise as for
-    /// [`Client::decrypt`].
+    /// [`Error::WrongPurpose`] for a key that does neither; [`Error::Refused`] for a
+    /// [retired version](Key#retired-versions); otherwise as for [`Client::decrypt`].
     pub async fn encrypt(
         &self,
         key: &Key,
@@ -70,6 +69,7 @@ impl Client {
     ) -> Result<(Vec<Vec<u8>>, Report), Error> {
         if key.public().purpose != Purpose::Wrap {
             self.0.require_believed(key).await?;
+            self.0.renew_overdue(key).await;
             // `Key::encrypt` refuses keys that sign or derive.
             let ciphertexts = plaintexts.iter().map(|p| key.encrypt(p.as_ref(), context));
             return Ok((ciphertexts.collect::<Result<_, _>>()?, Report::default()));
@@ -91,6 +91,7 @@ impl Client {
     ) -> Result<(Vec<u8>, Sealer, Report), Error> {
         if key.public().purpose != Purpose::Wrap {
             self.0.require_believed(key).await?;
+            self.0.renew_overdue(key).await;
             let (head, sealer) = key.encapsulate(context)?;
             return Ok((head, sealer, Report::default()));
         }
@@ -144,7 +145,7 @@ impl Key {
             return Ok(());
         }
         self.must_take_heads()?;
-        self.must_be_kept()
+        self.check_encryption()
     }
 }
 

@@ -134,7 +134,8 @@ impl Key {
     /// # Errors
     /// [`Error::Signature`]; [`Error::WrongPurpose`] or [`Error::Invalid`] for another kind of key.
     pub fn verify_rsa(&self, message: &Message, signature: &[u8]) -> Result<(), Error> {
-        self.must_be_rsa()?.verify(message, signature).map_err(|e| self.mismatch(&e))
+        self.must_be_rsa()?.verify(message, signature).map_err(|e| self.mismatch(&e))?;
+        self.check_verification()
     }
 
     /// Returns the public key, and refuses another kind of key before any node is asked.

@@ -201,6 +201,7 @@ impl Client {
         R: Read + Send + 'static,
         W: Write + Send + 'static,
     {
+        self.0.renew_overdue(to).await;
         to.must_seal()?;
         let (inlet, outlet) = pipe::pipe();
         let opening = async {

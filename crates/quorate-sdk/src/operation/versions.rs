@@ -3,7 +3,7 @@
 use crate::{
     client::Client,
     error::Error,
-    key::{Key, state::is_retired},
+    key::{Key, watch::is_retired},
     request::change::{Change, Retries, version_change},
 };
 use quorate_types::{Demands, KeyVersion, SetKeyState};
@@ -26,6 +26,16 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::key`].
     pub async fn signing_key(&self, name: &str) -> Result<Key, Error> {
+        self.signer_among(self.key(name).await?).await
+    }
+
+    /// Is to [`Client::signing_key`] what [`Client::key_record`] is to [`Client::key`]. Not a stable
+    /// interface.
+    ///
+    /// # Errors
+    /// The same as for [`Client::key`].
+    #[doc(hidden)]
+    pub async fn signing_record(&self, name: &str) -> Result<Key, Error> {
         let newest = self.key_record(name).await?;
         if newest.version() == KeyVersion::FIRST || newest.verifying_key().is_err() {
             return Ok(newest);
@@ -56,26 +66,28 @@ impl Client {
         let state = self.0.key_state(newest.name()).await?.state;
         let mut versions = self.versions(&newest).await?;
         versions.retain(|key| !is_retired(&state, key.version()));
-        Ok(versions)
+        Ok(versions.into_iter().map(|key| self.watched(key)).collect())
     }
 
-    /// Asks the cluster whether a version is retired. The verifications of [`Key`] never do.
+    /// Asks the cluster whether a version is retired. It needs no grant.
     ///
     /// # Errors
-    /// [`Error::Verification`] if a party sends an older state than the pinned one.
+    /// [`Error::Verification`] if a party sends an older state than the pinned one; [`Error::Party`] if
+    /// the cluster withholds the state, or has not confirmed it for three days.
     pub async fn version_status(&self, key: &Key) -> Result<VersionStatus, Error> {
-        let (state, is_fresh) = self.last_state(key).await?;
-        Ok(self.status_by(key, &state, is_fresh).await)
+        let (_, is_fresh) = self.last_state(key).await?;
+        self.status_of(&self.watched(self.0.with_pinned_state(key.clone())), is_fresh).await
     }
 
-    async fn status_by(&self, key: &Key, state: &SetKeyState, is_fresh: bool) -> VersionStatus {
+    async fn status_of(&self, key: &Key, is_fresh: bool) -> Result<VersionStatus, Error> {
         // The state belongs to the name, which may be another key's after a recovery.
         let is_fresh =
             is_fresh && (self.0.require_believed(key).await.is_ok() || self.is_void(key));
-        VersionStatus {
-            is_retired: is_retired(state, key.version()) || self.is_void(key),
-            is_fresh,
+        let is_retired = key.is_retired() || self.is_void(key);
+        if !is_retired {
+            key.check_knowledge()?;
         }
+        Ok(VersionStatus { is_retired, is_fresh })
     }
 
     /// Returns the last state of a key that the client saw, or else the initial one. It asks nobody.
@@ -88,7 +100,7 @@ impl Client {
     }
 
     /// Returns a version (default: the one that signs) for verification, unless it is retired. If
-    /// the cluster does not answer, the last state that the client saw decides.
+    /// the cluster does not answer, the last state that the client saw decides for three days.
     ///
     /// It costs the same as [`Client::key`]: one round trip, or none with a cache of keys.
     ///
@@ -124,12 +136,11 @@ impl Client {
             // A lie about the state is no outage, so the pin must not hide it.
             Some(error) => return Err(error),
         };
-        let mut key = found.key;
-        let state = key.state().cloned().map_or_else(|| self.pinned_key_state(&key), Ok)?;
-        if version.is_none() && key.verifying_key().is_ok() {
-            key = self.signing_version(key, state.demands()).await?;
-        }
-        let status = self.status_by(&key, &state, is_fresh).await;
+        let key = match version {
+            Some(_) => found.key,
+            None => self.signer_among(found.key).await?,
+        };
+        let status = self.status_of(&key, is_fresh).await?;
         Ok((key, status))
     }
 
@@ -154,7 +165,7 @@ impl Client {
             // The refusal alone proves nothing, and stands if the cluster shows no other version.
             match Box::pin(self.fresh_signer(key)).await {
                 Ok(signer) if signer.version() != key.version() && retries.may_follow() => {
-                    *key = signer;
+                    *key = self.tracked_like(signer, key);
                 }
                 Ok(_) if retries.wait_for(change).await => {}
                 Err(fault) if change == Change::UnderWay => return Err(fault),
@@ -169,7 +180,8 @@ impl Client {
         if demands.holds_back(key.version())
             && self.0.newest_pin(key.name())? == Some(key.version())
         {
-            *key = Box::pin(self.signing_version(key.clone(), demands)).await?;
+            let signer = Box::pin(self.signing_version(key.clone(), demands)).await?;
+            *key = self.tracked_like(signer, key);
         }
         Ok(())
     }
@@ -179,6 +191,15 @@ impl Client {
         let newest = self.0.newest_key(key.name(), true).await?;
         let (state, _) = self.last_state(&newest).await?;
         self.signing_version(newest, state.demands()).await
+    }
+
+    /// Returns the version that signs, by the state that the look-up of the newest has seen.
+    async fn signer_among(&self, newest: Key) -> Result<Key, Error> {
+        let Some(state) = newest.state().filter(|_| newest.verifying_key().is_ok()) else {
+            return Ok(newest);
+        };
+        let signer = self.signing_version(newest.clone(), state.demands()).await?;
+        Ok(self.tracked_like(signer, &newest))
     }
 
     async fn signing_version(&self, newest: Key, demands: Demands) -> Result<Key, Error> {
@@ -198,11 +219,13 @@ impl Client {
     /// Returns a key's state, and whether it comes from the cluster instead of its pin.
     pub(super) async fn last_state(&self, key: &Key) -> Result<(SetKeyState, bool), Error> {
         let name = key.name();
-        match tokio::time::timeout(self.0.timeout, self.state_for_use(name.as_str())).await {
+        let shown = tokio::time::timeout(self.0.timeout, self.state_for_use(name.as_str())).await;
+        let is_fresh = match shown {
             Ok(Ok(state)) => return Ok((state, true)),
-            Ok(Err(Error::Party { .. })) | Err(_) => {}
+            Ok(Err(error @ Error::Party { .. })) => self.0.follow_up(key, &error).await,
             Ok(Err(error)) => return Err(error),
-        }
-        Ok((self.pinned_key_state(key)?, false))
+            Err(_) => false,
+        };
+        Ok((self.last_known_state(key)?, is_fresh))
     }
 }

@@ -3,8 +3,8 @@
 use super::{key_state::VerifiedStates, look_up::Heard};
 use crate::{
     client::{Client, Inner, key_name},
-    error::{Error, deletion::Deletion},
-    key::Key,
+    error::Error,
+    key::{Key, watch::Obstacle},
     network::{
         routes::Route,
         transport::{KeyOrders, Transport},
@@ -53,8 +53,16 @@ impl Client {
             Ok((state, Err(_))) => (Ok(state), self.access(key.name().as_str()).await.ok()),
             Err(error) => (Err(error), None),
         };
-        let (key, state) = inner.with_shown_state(key, states);
-        Ok(KeyFacts { key, state, access })
+        let state = states.map(|states| states.into_state(key.name()).state);
+        let key = match &state {
+            Ok(state) => key.with_state(state.clone()),
+            Err(error) => {
+                // The handle refuses if that leaves its state unknown.
+                inner.follow_up(&key, error).await;
+                inner.with_pinned_state(key)
+            }
+        };
+        Ok(KeyFacts { key: self.watched(key), state, access })
     }
 
     /// Looks a version up (default: the newest), and at the same time asks for the key's state, whatever
@@ -68,21 +76,7 @@ impl Client {
         name: &str,
         version: Option<KeyVersion>,
     ) -> Result<Key, Error> {
-        Ok(self.find_key(name, version, |_| true).await?.warn(&self.0))
-    }
-
-    /// Returns a version's deletion in the last state that the client saw. Not a stable interface.
-    ///
-    /// # Errors
-    /// As [`Client::pinned_key_state`].
-    #[doc(hidden)]
-    pub fn pinned_deletion(
-        &self,
-        name: &KeyName,
-        version: KeyVersion,
-    ) -> Result<Option<Deletion>, Error> {
-        let (pinned, now) = (self.0.pinned_state(name)?, (self.0.clock)());
-        Ok(pinned.and_then(|order| Deletion::from_state(order.key_state()?, version, now)))
+        Ok(self.find_key(name, version, |_| true).await?.key)
     }
 
     /// Fetches a key's state like [`Client::key_state`], without the nodes' reports. So it need not wait
@@ -112,50 +106,16 @@ impl Client {
 }
 
 impl Inner {
-    /// Gives a key its pinned state. Only for a deletion it asks the cluster, since operators may have
-    /// cancelled that, or nodes carried it out.
-    pub(crate) async fn with_last_state(&self, key: Key) -> Key {
-        let key = self.with_pinned_state(key);
-        if !key.is_deleted() {
-            return key;
-        }
-        let orders = self.orders_for_use(key.name(), false).await;
-        self.found(key, orders).warn(self)
-    }
-
-    /// Gives a key the last state that the client saw, if there is one.
+    /// Gives a key the last state that the client saw, if there is one. So neither silence nor a lie
+    /// undoes a deletion that any process of the home has seen.
     pub(crate) fn with_pinned_state(&self, key: Key) -> Key {
         let pinned = self.pinned_state(key.name()).unwrap_or_else(|error| {
-            tracing::warn!(target: "quorate_client::trust::facts", key = %key.name(), %error, "the pin of a key's state is unusable");
+            self.watch(key.name()).note_obstacle(Obstacle::Unverified(error.to_string()));
             None
         });
-        match pinned.as_ref().and_then(|order| order.key_state()) {
-            Some(state) => self.with_state(key, state.clone(), 0),
-            None => key,
-        }
-    }
-
-    /// Gives a key the state that the cluster has shown. After a failure the pin stands in, so that
-    /// neither silence nor a lie undoes a deletion that the client has seen.
-    pub(super) fn with_shown_state(
-        &self,
-        key: Key,
-        shown: Result<VerifiedStates, Error>,
-    ) -> (Key, Result<SetKeyState, Error>) {
-        match shown {
-            Ok(states) => {
-                let receipts = states.receipts_for(key.version());
-                let state = states.into_state(key.name()).state;
-                (self.with_state(key, state.clone(), receipts), Ok(state))
-            }
-            Err(error) => (self.with_pinned_state(key), Err(error)),
-        }
-    }
-
-    pub(crate) fn with_state(&self, key: Key, state: SetKeyState, receipts: usize) -> Key {
-        let nodes = self.cluster().roster().nodes.len();
-        let deletion = Deletion::from_state(&state, key.version(), (self.clock)());
-        key.with_state(state, deletion.map(|deletion| deletion.with_receipts(receipts, nodes)))
+        let Some(state) = pinned.as_ref().and_then(|order| order.key_state()) else { return key };
+        self.watch(key.name()).recall(state);
+        key.with_state(state.clone())
     }
 
     pub(super) fn orders_for_use<'a>(
@@ -173,7 +133,12 @@ impl Inner {
             let all = || self.orders_of_all(transport, name, wants_access);
             heard.verify(all, |shown| self.verify_both(transport, name, shown, wants_access)).await
         };
-        Box::pin(self.look_up(fetch, verify))
+        Box::pin(async move {
+            let asked = std::time::Instant::now();
+            let verified = self.look_up(fetch, verify).await?;
+            self.learn(name, &verified.0, asked);
+            Ok(verified)
+        })
     }
 
     async fn orders_of_all(

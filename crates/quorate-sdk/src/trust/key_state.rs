@@ -8,6 +8,7 @@ use crate::{
     client::{Client, Inner, key_name},
     disk::pins::StatePin,
     error::Error,
+    key::watch::Destruction,
     network::{
         failover::Failures,
         routes::Route,
@@ -20,8 +21,8 @@ use crate::{
 };
 use quorate_rpc::{BoxFuture, Deadline, Fault, FaultKind};
 use quorate_types::{
-    Destroyed, DestroyedReceipt, Format, Hash, KeyName, KeyVersion, Millis, NodeIndex, OrderError,
-    SetKeyState, SignedOrder, VerifiedOrder, version_deletion::VersionReceipt,
+    Destroyed, DestroyedReceipt, Disabled, Format, Hash, KeyName, KeyVersion, Millis, NodeIndex,
+    OrderError, SetKeyState, SignedOrder, VerifiedOrder, version_deletion::VersionReceipt,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,9 +155,17 @@ pub(super) struct VerifiedStates {
 }
 
 impl VerifiedStates {
-    /// Counts the nodes that have signed the destruction of a version, alone or with its key.
-    pub(super) fn receipts_for(&self, version: KeyVersion) -> usize {
-        self.key_receipts.len() + self.receipts.iter().filter(|r| r.of(version).is_some()).count()
+    pub(super) fn states(&self) -> impl Iterator<Item = &SetKeyState> {
+        self.orders.values().filter_map(VerifiedOrder::key_state)
+    }
+
+    /// Returns what the receipts of a roster with so many `nodes` state.
+    pub(super) fn destruction(&self, nodes: usize) -> Destruction {
+        let of_key = self.key_receipts.iter().map(|_| Disabled::All);
+        let of_versions = self.receipts.iter().map(|receipt| {
+            Disabled::Versions(receipt.versions.iter().map(|entry| entry.version).collect())
+        });
+        Destruction { reports: of_key.chain(of_versions).collect(), nodes }
     }
 
     /// Returns whether too few of the roster's `nodes` have reported for a read to end before its limit.
@@ -287,7 +296,15 @@ impl Inner {
             let shown = or_none(route.transport(), shown)?;
             self.verify_states(route.transport(), name, shown).await
         };
-        Box::pin(self.look_up(fetch, verify))
+        Box::pin(async move {
+            let asked = std::time::Instant::now();
+            let states = self.look_up(fetch, verify).await?;
+            // Any unknown name is tried as an alias, and must not fill the table.
+            if self.is_watched(name) {
+                self.learn(name, &states, asked);
+            }
+            Ok(states)
+        })
     }
 
     pub(super) async fn verify_states(

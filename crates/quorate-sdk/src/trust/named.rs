@@ -1,13 +1,11 @@
 //! The look-up of a key by its name or an alias, with its state, in one round.
 
-use super::facts::Verified;
 use crate::{
     client::{Client, Inner, key_name},
     error::Error,
-    key::Key,
+    key::{Key, state::is_local},
 };
 use futures_util::future::{Either, join, select};
-use quorate_host::sync;
 use quorate_rpc::{BoxFuture, Fault};
 use quorate_types::{KeyName, KeyVersion};
 use tokio::time::{Instant, timeout};
@@ -15,8 +13,10 @@ use tokio::time::{Instant, timeout};
 /// A key, with its state if it needs that.
 pub(crate) struct Found {
     pub(crate) key: Key,
-    /// The failure for which the pinned state stands in.
+    /// The failure for which the last known state stands in.
     pub(crate) failure: Option<Error>,
+    /// Whether the client may not read the whole state.
+    is_denied: bool,
 }
 
 /// Where the record of a key has come from.
@@ -29,35 +29,27 @@ pub(crate) enum Source {
 
 impl From<Key> for Found {
     fn from(key: Key) -> Self {
-        Self { key, failure: None }
-    }
-}
-
-impl Found {
-    /// Returns the key to a caller that cannot return the failure.
-    pub(crate) fn warn(self, inner: &Inner) -> Key {
-        let Self { key, failure } = self;
-        let deserves_warning = |error: &Error| match error {
-            // Operators often withdraw the grants before they delete a key. A sender that never had one
-            // needs to hear this only once.
-            _ if error.is_denied() => {
-                sync::lock(&inner.trusted.unwatched).insert(key.name().clone())
-            }
-            // Encryption is meant to work in an outage.
-            Error::Party { .. } => false,
-            _ => true,
-        };
-        if let Some(error) = failure.filter(deserves_warning) {
-            tracing::warn!(target: "quorate_client::trust::facts", key = %key.name(), %error, "could not check whether a key awaits deletion");
-        }
-        key
+        Self { key, failure: None, is_denied: false }
     }
 }
 
 impl Client {
     /// Finds a version (default: the newest) in the client's cache, in its pins during an outage, or else
-    /// at the cluster.
-    pub(crate) fn find_key<'a>(
+    /// at the cluster. A key that needs its state comes as a handle that follows it.
+    pub(crate) async fn find_key(
+        &self,
+        name: &str,
+        version: Option<KeyVersion>,
+        needs_state: fn(&Key) -> bool,
+    ) -> Result<Found, Error> {
+        let found = self.find_record(name, version, needs_state).await?;
+        if !needs_state(&found.key) {
+            return Ok(found);
+        }
+        Ok(Found { key: self.watched(found.key), ..found })
+    }
+
+    fn find_record<'a>(
         &'a self,
         name: &'a str,
         version: Option<KeyVersion>,
@@ -69,7 +61,7 @@ impl Client {
                 return Ok(key.into());
             }
             if let Some(key) = self.pin_for_outage(name, version) {
-                return Ok(Found { key, failure: Some(silence()) });
+                return Ok(Found { key, failure: Some(silence()), is_denied: false });
             }
             let asked = self.beside_state(name, version, needs_state);
             let Some(cache) = cache else { return Ok(asked.await?.0) };
@@ -83,9 +75,9 @@ impl Client {
             // An entry counts as confirmed when it is made, so no pin may become one.
             if let Some((found, Source::Cluster)) =
                 newest.as_ref().or(version.is_none().then_some(&asked))
-                && found.failure.as_ref().is_none_or(Error::is_denied)
+                && (found.failure.is_none() || (found.is_denied && !is_local(&found.key)))
             {
-                cache.put(name, &found.key, found.failure.is_some());
+                cache.put(name, &found.key, found.is_denied);
             }
             Ok(asked.0)
         })
@@ -122,10 +114,18 @@ impl Client {
             Either::Right(orders) => orders,
         };
         self.note_look_up(name, &orders, began);
-        let found = match key.name() == name {
-            true => inner.found(key, orders),
+        let found = match orders {
+            Ok((states, _)) if key.name() == name => {
+                key.with_state(states.into_state(name).state).into()
+            }
             // The resolution of the alias has just pinned the state of its key.
-            false => Found { key: inner.with_last_state(key).await, failure: orders.err() },
+            Ok(_) => inner.with_pinned_state(key).into(),
+            Err(error) => {
+                let (is_denied, is_confirmed) =
+                    (error.is_denied(), inner.follow_up(&key, &error).await);
+                let failure = (!is_confirmed).then_some(error);
+                Found { key: inner.with_pinned_state(key), failure, is_denied }
+            }
         };
         Ok((found, source))
     }
@@ -133,7 +133,7 @@ impl Client {
     /// Fetches the newest version of a key, or else returns its pin.
     pub(crate) async fn newest_record(&self, name: &KeyName) -> Result<(Key, Source), Error> {
         match self.0.named_record(name, None).await? {
-            // Encryption needs neither the cluster nor a grant, so the pin is enough.
+            // The public key never changes, and the key's state decides whether it may be used.
             Err(error) if error.is_outage() || error.is_denied() => {
                 Ok((self.pinned_record(name.clone(), None)?.ok_or(error)?, Source::Pin))
             }
@@ -180,14 +180,8 @@ impl Inner {
             }
         })
     }
-
-    /// Gives a key the state that the cluster has shown, or else its pinned one.
-    pub(super) fn found(&self, key: Key, orders: Result<Verified, Error>) -> Found {
-        let (key, state) = self.with_shown_state(key, orders.map(|(states, _)| states));
-        Found { key, failure: state.err() }
-    }
 }
 
-fn silence() -> Error {
+pub(super) fn silence() -> Error {
     Error::party("the cluster", Fault::unavailable("no state was reported in time"))
 }

@@ -27,10 +27,11 @@ impl Client {
         let outage = sync::lock(&trusted.outage).filter(is_alive)?;
         sync::lock(&trusted.looked_up).get(name).filter(|at| at.elapsed() < OUTAGE_PIN_AGE)?;
         // The look-up reports a damaged pin, and finds out how far a deletion has come.
-        let key = self.0.with_pinned_state(self.pinned_record(name.clone(), version).ok()??);
+        let key = self.pinned_record(name.clone(), version).ok()??;
+        let key = self.watched(self.0.with_pinned_state(key));
         // Nodes that are enough to serve a key can also show its changes, which is worth the wait.
         let is_served = outage.heard >= key.public().committee.threshold().as_usize();
-        (!key.is_deleted() && !is_served).then_some(key)
+        (key.deletion().is_none() && !is_served).then_some(key)
     }
 
     /// Notes the end of a look-up with its answer about the key's state, and begins an outage if it

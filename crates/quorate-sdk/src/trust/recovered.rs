@@ -45,11 +45,15 @@ impl Client {
     /// one that a recovery could not save. A program that keeps a [`Key`] must then look it up again.
     #[must_use]
     pub fn is_void(&self, key: &Key) -> bool {
-        self.0.needs_seal(key) && self.0.judge(Judged::Birth(key)) == Verdict::Void
+        self.0.is_void_key(key)
     }
 }
 
 impl Inner {
+    pub(super) fn is_void_key(&self, key: &Key) -> bool {
+        self.needs_seal(key) && self.judge(Judged::Birth(key)) == Verdict::Void
+    }
+
     /// Fails unless a key that the caller has kept is still believed. It asks the cluster only for a
     /// missing part of a newer seal.
     pub(crate) fn require_believed<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<(), Error>> {

@@ -1,13 +1,13 @@
 //! What a client has verified so far. Only the modules of `trust` change it.
 
-use crate::key::Key;
+use crate::key::{Key, watch::Watch};
 use quorate_host::sync;
 use quorate_types::{Cluster, KeyName, KeyVersion, authority::Seal, mandate::Warrant};
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, RwLock, atomic::AtomicBool},
 };
-use tokio::time::Instant;
+use tokio::{runtime::Handle, task::JoinHandle, time::Instant};
 
 /// The newest verified roster chain, seal and keys.
 pub(crate) struct Trusted {
@@ -20,8 +20,11 @@ pub(crate) struct Trusted {
     /// The time at which that question last met an outage. The lock is held while it is asked.
     pub(super) roster_missed_at: tokio::sync::Mutex<Option<Instant>>,
     pub(super) keys: Mutex<HashMap<(KeyName, KeyVersion), Key>>,
-    /// The keys whose state the client was denied, and has warned of.
-    pub(super) unwatched: Mutex<HashSet<KeyName>>,
+    pub(super) watches: Mutex<HashMap<KeyName, Arc<Watch>>>,
+    /// The task that renews them. It begins with the first handle.
+    pub(super) renewer: Mutex<Option<JoinHandle<()>>>,
+    /// The runtime in which the client was opened.
+    pub(super) runtime: Option<Handle>,
     /// The end of the last probe that has met an outage, while that lasts.
     pub(super) outage: Mutex<Option<Outage>>,
     /// For each name or alias, the end of the last look-up that has asked for a state.
@@ -39,7 +42,9 @@ impl Trusted {
             roster_asked: AtomicBool::new(false),
             roster_missed_at: tokio::sync::Mutex::default(),
             keys: Mutex::default(),
-            unwatched: Mutex::default(),
+            watches: Mutex::default(),
+            renewer: Mutex::default(),
+            runtime: Handle::try_current().ok(),
             outage: Mutex::default(),
             looked_up: Mutex::default(),
             mandates: Mutex::default(),

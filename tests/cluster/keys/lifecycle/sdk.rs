@@ -1,12 +1,16 @@
-//! What the SDK encrypts stays readable: it refuses deleted keys, and its recipes survive a rotation.
+//! What the SDK encrypts stays readable: it refuses retired keys, and its recipes survive a rotation.
 
 use super::{PLAINTEXT, refused};
 use quorate_client::{
     CacheLimits, Client, DataKeyCache, EncryptionContext, Error, Key, KeyVersion, ToUnwrap, ToWrap,
-    rsa::Oaep,
+    rsa::Oaep, types::Millis,
 };
-use quorate_tests::{Cluster, Tap, eventually, ok, stderr};
-use std::{io, time::Duration};
+use quorate_tests::{Cluster, Tap, eventually, ok};
+use std::{
+    io,
+    sync::atomic::{AtomicU64, Ordering},
+    time::{Duration, SystemTime},
+};
 use tokio::runtime::Runtime;
 
 #[test]
@@ -43,17 +47,20 @@ fn nothing_is_encrypted_under_a_deleted_key() {
     for name in ["k", "w"] {
         assert_eq!(cached(name).unwrap_err().code(), "pending_deletion");
     }
-    let blind = kept.encrypt(PLAINTEXT, &context).unwrap();
+    refuses(&kept, "pending_deletion", "quorate key cancel-deletion k");
 
-    // The pin of the deletion does not outlast its cancellation, and a disabled key only warns.
+    // The pin of the deletion does not outlast its cancellation.
     order("key cancel-deletion k");
     first().encrypt(PLAINTEXT, &context).unwrap();
-    assert_eq!(*runtime.block_on(client.decrypt(&blind, &context)).unwrap(), PLAINTEXT);
+    kept.encrypt(PLAINTEXT, &context).unwrap();
     order("key disable k");
-    key("k").encrypt(PLAINTEXT, &context).unwrap();
-    let warned = cluster.client(&["encrypt", "--key", "k"], PLAINTEXT);
-    assert!(warned.status.success(), "{warned:?}");
-    assert_eq!(stderr(&warned).matches("k is disabled").count(), 1, "{warned:?}");
+    for (command, input) in [("encrypt", PLAINTEXT), ("datakey", &[]), ("reencrypt", &sealed)] {
+        let text = refused(&cluster.client(&[command, "--key", "k"], input), 3);
+        assert!(text.contains("version 1 of k is disabled"), "{command}: {text}");
+    }
+    refuses(&first(), "disabled", "quorate key enable k");
+    refuses(&kept, "disabled", "quorate key enable k");
+    assert_eq!(cached("k").unwrap_err().code(), "disabled");
     order("key enable k");
 
     order("key rotate k");
@@ -75,8 +82,104 @@ fn nothing_is_encrypted_under_a_deleted_key() {
     assert!(text.contains("quorate key show k") && !text.contains("cancel"), "{text}");
 
     cluster.stop_coordinator_hard();
-    refuses(&key("k"), "pending_deletion", "quorate key show k");
+    refuses(&key("k"), "destroyed", "use another key");
+    let restarted = Client::open(cluster.home("client")).unwrap();
+    let error =
+        runtime.block_on(restarted.key("k")).unwrap().encrypt(PLAINTEXT, &context).unwrap_err();
+    assert!(error.to_string().ends_with("quorate key show k"), "{error}");
     refused(&cluster.client(&["encrypt", "--key", "k"], PLAINTEXT), 3);
+}
+
+#[test]
+#[ignore = "ci"]
+fn clients_without_a_grant_refuse_retired_versions() {
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    let order = |line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
+    order("key create k --purpose decrypt --client client --quick-deletion");
+    order("key create s --purpose sign --client client");
+    let file = cluster.home("signature");
+    let file = file.to_str().unwrap();
+    ok(&cluster.client(&["sign", "--key", "s", "--out", file], PLAINTEXT));
+    order("key ungrant k --client client");
+    order("key ungrant s --client client");
+    let (encrypt, verify) =
+        (["encrypt", "--key", "k"], ["verify", "--key", "s", "--signature", file]);
+    for command in [&encrypt[..], &verify] {
+        assert!(cluster.client(command, PLAINTEXT).status.success(), "{command:?}");
+    }
+    let runtime = Runtime::new().unwrap();
+    let _inside = runtime.enter();
+    let cached = Client::builder().home(cluster.home("client")).key_cache(Duration::from_secs(2));
+    let cached = cached.build().unwrap();
+    let is_retired = |name| runtime.block_on(cached.key(name)).unwrap().is_retired();
+    assert!(!is_retired("k") && !is_retired("s"));
+
+    order("key disable s");
+    order("key schedule-deletion k --after 1s --yes");
+    eventually("nodes destroy the key", || order("key list --state destroyed").contains("\nk "));
+    let codes = [&encrypt[..], &verify].map(|args| cluster.client(args, PLAINTEXT).status.code());
+    assert_eq!(codes, [Some(3), Some(5)]);
+    refused(&cluster.client(&[&["--direct"][..], &encrypt].concat(), PLAINTEXT), 3);
+    ok(&cluster.client(&[&verify[..], &["--allow-retired"]].concat(), PLAINTEXT));
+    eventually("the cache follows", || is_retired("k") && is_retired("s"));
+
+    // A revoked client is told nothing, so it cannot know that a key is enabled.
+    order("key enable s");
+    assert!(cluster.client(&verify, PLAINTEXT).status.success());
+    order("client revoke client --yes");
+    eventually("it refuses", || cluster.client(&verify, PLAINTEXT).status.code() == Some(3));
+
+    cluster.stop_coordinator_hard();
+    refused(&cluster.client(&encrypt, PLAINTEXT), 3);
+}
+
+#[test]
+#[ignore = "ci"]
+fn kept_handles_follow_their_client_and_expire() {
+    static DAYS: AtomicU64 = AtomicU64::new(0);
+    fn clock() -> Millis {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() * 1000;
+        Millis(now + DAYS.load(Ordering::Relaxed) * Millis::DAY)
+    }
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    let order = |line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
+    order("key create k --purpose decrypt --client client");
+    order("key create s --purpose sign --client client");
+    let (runtime, context) = (Runtime::new().unwrap(), EncryptionContext::default());
+    let _inside = runtime.enter();
+    let home = cluster.home("client");
+    let open = || Client::builder().home(&home).clock(clock).build().unwrap();
+    let client = open();
+    let look_up =
+        |client: &Client| ["k", "s"].map(|name| runtime.block_on(client.key(name)).unwrap());
+    let kept = look_up(&client);
+    let signature = runtime.block_on(client.sign("s", PLAINTEXT)).unwrap();
+    let codes = |[key, signer]: &[Key; 2]| {
+        let encrypted = key.encrypt(PLAINTEXT, &context).map(drop);
+        [encrypted, signer.verify_signature(PLAINTEXT, &signature)]
+            .map(|result| result.map_or_else(|error| error.code(), |()| "ok"))
+    };
+
+    order("key disable k");
+    order("key disable s");
+    DAYS.store(1, Ordering::Relaxed);
+    eventually("the handles refuse", || codes(&kept) == ["disabled", "invalid_signature"]);
+    kept[1].clone().allowing_retired().verify_signature(PLAINTEXT, &signature).unwrap();
+    order("key enable k");
+    order("key enable s");
+    look_up(&client);
+
+    // The home remembers the last confirmation, so a restart neither ends the time nor begins it anew.
+    cluster.stop_coordinator_hard();
+    for (days, code) in [(3, "ok"), (5, "unavailable")] {
+        DAYS.store(days, Ordering::Relaxed);
+        assert_eq!([codes(&kept), codes(&look_up(&open()))], [[code; 2]; 2], "day {days}");
+    }
+    kept[0].sender_key().unwrap().encrypt(PLAINTEXT, &context).unwrap();
+    cluster.start_coordinator();
+    eventually("a call renews the handle", || {
+        runtime.block_on(client.encrypt(&kept[0], PLAINTEXT, &context)).is_ok()
+    });
 }
 
 /// Returns the error of each way to encrypt under a key that decrypts.

@@ -59,31 +59,32 @@ pub(super) async fn check_key(
     KeyFacts { key, state, access }: KeyFacts,
 ) -> Result<Key, Failure> {
     let name = key.name();
-    let warning = key.check_state().map_err(|deletion| {
-        Failure::with_code(code::REFUSED, deletion.to_string()).diagnosed(deletion.diagnostic())
-    })?;
-    if let Some(warning) = warning {
-        eprintln!("warning: {warning}");
+    if let Some(deletion) = key.deletion() {
+        let failure = Failure::with_code(code::REFUSED, deletion.to_string());
+        return Err(failure.diagnosed(deletion.diagnostic()));
     }
+    let is_denied = state.as_ref().is_err_and(Error::is_denied);
     match state {
-        // Wrapping needs the grant too, so the nodes' refusal follows.
-        Err(error) if error.is_denied() && key.public().purpose == quorate_types::Purpose::Wrap => {
-            return Ok(key);
-        }
-        Err(error) if error.is_denied() => {
-            eprintln!(
-                "warning: this client may encrypt with {name} and not decrypt, and cannot see whether \
-                 the key awaits deletion; an operator can change that: quorate key grant {name} \
-                 --client {}",
-                client.identity()
-            );
-            return Ok(key);
-        }
-        // Encryption under a pinned key must also work offline.
-        Ok(_) | Err(Error::Party { .. } | Error::NoQuorum { .. }) => {}
-        Err(error) => eprintln!("warning: could not check whether {name} awaits deletion: {error}"),
+        // The handle decides in an outage and without a grant.
+        Ok(_) | Err(Error::Party { .. } | Error::NoQuorum { .. }) => key.check_encryption()?,
+        Err(error) => return Err(error.into()),
     }
-    warn_of_access(client, &key, access.as_ref()).await;
+    if key.is_held() {
+        eprintln!(
+            "warning: {name} is disabled: nobody decrypts with it until operators confirm the \
+             recovery: quorate recovery confirm DIR"
+        );
+    }
+    if !is_denied {
+        warn_of_access(client, &key, access.as_ref()).await;
+    } else if key.public().purpose != quorate_types::Purpose::Wrap {
+        // Wrapping needs the grant too, so there the nodes' refusal follows.
+        eprintln!(
+            "warning: this client may encrypt with {name} and not decrypt; an operator can change \
+             that: quorate key grant {name} --client {}",
+            client.identity()
+        );
+    }
     Ok(key)
 }
 

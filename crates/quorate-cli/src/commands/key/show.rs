@@ -92,7 +92,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyShow) -> Result<Option<Report>, 
         return key_set(&reader.client, args).await.map(Some);
     }
     let key = named_key(&reader.client, args).await?;
-    if args.is_public_key() && reader.client.version_status(&key).await?.is_retired {
+    if args.is_public_key() && key.is_retired() {
         let (name, version) = (key.name(), key.version());
         eprintln!("warning: {name} version {version} is disabled or scheduled for deletion");
     }

@@ -47,7 +47,7 @@ pub(crate) async fn run(cx: &Context, args: &Jwt) -> Result<Report, Failure> {
     let mut header = Object::from_iter([("typ".to_owned(), json!(args.typ))]);
     header.extend(args.alg.iter().map(|name| ("alg".to_owned(), json!(name))));
     let client = cx.client()?;
-    let mut key = client.signing_key(&args.key).await?;
+    let mut key = client.signing_record(&args.key).await?;
     let (client, header, payload, context) = (&client, &header, payload.as_bytes(), &context);
     let sign = |key| async move { client.sign_jws(&key, header, payload, context).await };
     let token = client.following_rotations(&mut key, sign).await?;

@@ -126,7 +126,8 @@ impl Signers {
             None => other_versions(client, &first).await,
         };
         let gap = others.as_ref().err().cloned();
-        let versions = [first].into_iter().chain(others.unwrap_or_default()).collect();
+        let versions = [first].into_iter().chain(others.unwrap_or_default());
+        let versions = versions.map(Key::allowing_retired).collect();
         Ok(Self { versions, gap, verdicts: BTreeMap::new(), first_status })
     }
 

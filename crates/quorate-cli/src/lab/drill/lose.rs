@@ -169,7 +169,7 @@ impl<'a> Outlook<'a> {
         let matters = self.key.purpose.parse().is_ok_and(Purpose::can_be_hybrid)
             && self.holders.serving().count() < self.members;
         let Some(version) = KeyVersion::new(self.version).filter(|_| matters) else { return false };
-        let key = reader.key_version(&self.key.name, version).await;
+        let key = reader.version_record(&self.key.name, version).await;
         key.is_ok_and(|key| key.public().scheme().is_hybrid())
     }
 
@@ -205,7 +205,7 @@ impl<'a> Outlook<'a> {
         }
         let version = KeyVersion::new(self.version);
         let version = version.ok_or_else(|| Error::Invalid("the list has a version 0".into()))?;
-        let key = reader.key_version(&self.key.name, version).await?;
+        let key = reader.version_record(&self.key.name, version).await?;
         if key.public().purpose == Purpose::Sign && self.version < self.key.version {
             return Ok(Trial::Skipped("only the newest version signs"));
         }

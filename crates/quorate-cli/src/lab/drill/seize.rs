@@ -222,7 +222,7 @@ impl Adversary {
         let client = Client::builder().identity(self.identity.clone()).transport(subset);
         let client =
             client.journal(&self.journal).cluster(Cluster::clone(&self.cluster)).build()?;
-        Ok(match client.key_version(haul.public.key.as_str(), haul.public.version).await {
+        Ok(match client.version_record(haul.public.key.as_str(), haul.public.version).await {
             Ok(key) => Trial::run(&client, &key, &self.context).await,
             Err(error) => error.into(),
         })

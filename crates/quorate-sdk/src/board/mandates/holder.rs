@@ -80,7 +80,7 @@ impl Mandated {
         for _ in 0..ATTEMPTS {
             let errand = self.errand(name).await?;
             match errand.order(KeyVersion::FIRST, (suite, purpose), unfinished.as_ref()).await? {
-                Ok(key) => return errand.grant_to_group().await.map(|()| key),
+                Ok(key) => return errand.grant_to_group().await.map(|()| self.client.watched(key)),
                 Err(Next::Again) => unfinished = None,
                 Err(Next::Exists) => {
                     let facts = errand.facts().await?.map(|(facts, _)| facts);
@@ -101,7 +101,9 @@ impl Mandated {
                             && order.warrant().is_some_and(|w| w.signer == self.client.identity())
                             && (key.ordered().suite, key.ordered().purpose) == (suite, purpose);
                         let exists = || MandateError::Exists(name.clone());
-                        return is_own_retry.then(|| key.clone()).ok_or_else(exists);
+                        return is_own_retry
+                            .then(|| self.client.watched(key.clone()))
+                            .ok_or_else(exists);
                     }
                     unfinished = Some(facts);
                 }
@@ -115,7 +117,7 @@ impl Mandated {
     /// # Errors
     /// [`MandateError`].
     pub async fn rotate(&self, name: &str) -> Result<Key, MandateError> {
-        self.rotate_from(name, None).await
+        Ok(self.client.watched(self.rotate_from(name, None).await?))
     }
 
     /// Rotates a key unless it has a version after `from`. Not a stable interface.

@@ -118,7 +118,8 @@ fn signed_change_outdates_the_cache_until_looked_up() {
         scene.sign(&[1, 2, 3], &change);
         assert!(scene.freshness.is_outdated() && scene.freshness.is_due);
         scene.cached.version = change.version;
-        scene.cached.state = if change.is_own { State::Known(change.state) } else { State::Denied };
+        scene.cached.state =
+            if change.is_own { State::Known(change.state) } else { State::Denied(change.state) };
         assert_eq!(scene.pass(4, &ALL), 1 + u32::from(!change.is_own), "{change:?}");
         assert!(!scene.freshness.is_disputed());
     }
@@ -159,7 +160,7 @@ fn withheld_change_shows_despite_two_liars() {
 #[test]
 fn invented_denial_shows_as_withheld() {
     let mut scene = Scene::new();
-    scene.cached.state = State::Denied;
+    scene.cached.state = State::Denied(Mark::BLANK.state);
     scene.review();
     scene.pass(6, &ALL);
     assert_eq!(scene.freshness.verdict, Verdict::Withheld);

@@ -19,7 +19,9 @@ impl Key {
     /// [`Error::Signature`] for a damaged token or one above 1 MiB, a false signature, an `alg` that
     /// the key lacks, or a header with `crit` or `b64`; [`Error::WrongPurpose`].
     pub fn verify_jws(&self, token: &str) -> Result<Vec<u8>, Error> {
-        payload(&self.verifying_key()?, token).map_err(|reason| self.mismatch(&reason))
+        let payload =
+            payload(&self.verifying_key()?, token).map_err(|text| self.mismatch(&text))?;
+        self.check_verification().map(|()| payload)
     }
 }
 

@@ -74,7 +74,7 @@ impl DataKeyCache {
     ) -> Result<Arc<DataKey>, Error> {
         let key = self.client.key_with_state(key, None).await?;
         // No node sees the reuse of a cached key, not even under a key that wraps.
-        key.must_be_kept()?;
+        key.check_encryption()?;
         // A name and a number can return after a recovery, but each version has its own certificate.
         let id = (key.record().certificate.hash(), context.label());
         if let Some(cached) = self.generated.take(&id, &self.limits) {

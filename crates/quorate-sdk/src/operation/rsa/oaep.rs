@@ -120,7 +120,7 @@ impl Key {
     /// [`Error::Refused`] as for [`Key::encrypt`].
     pub fn encrypt_oaep(&self, oaep: &Oaep, plaintext: &[u8]) -> Result<Vec<u8>, Error> {
         let public = self.oaep_public_key()?;
-        self.must_be_kept()?;
+        self.check_encryption()?;
         (oaep.encrypt(&public, plaintext, &mut rand::rng()))
             .map_err(|error| Error::Invalid(error.to_string()))
     }

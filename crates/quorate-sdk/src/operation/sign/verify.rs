@@ -10,10 +10,12 @@ impl Key {
     /// Verifies an Ed25519 signature of this key, strictly (RFC 8032, no cofactor).
     ///
     /// # Errors
-    /// [`Error::WrongPurpose`] for a key that does not sign; [`Error::Signature`].
+    /// [`Error::WrongPurpose`] for a key that does not sign; [`Error::Signature`], also for a
+    /// [retired version](Key#retired-versions).
     pub fn verify_signature(&self, message: &[u8], signature: &Signature) -> Result<(), Error> {
         self.must_be_ed25519()?;
-        verify(self.public_key(), message, signature).map_err(|e| self.mismatch(&e))
+        verify(self.public_key(), message, signature).map_err(|e| self.mismatch(&e))?;
+        self.check_verification()
     }
 
     /// Verifies like [`Key::verify_signature`], for a message of any length in constant memory.
@@ -53,7 +55,7 @@ impl Key {
         let mut mismatch = None;
         for (key, verifier) in versions.iter().zip(verifiers) {
             match verifier.finish() {
-                Ok(()) => return Ok(key),
+                Ok(()) => return key.check_verification().map(|()| key),
                 Err(error) => mismatch = mismatch.or_else(|| Some(key.mismatch(&error))),
             }
         }
