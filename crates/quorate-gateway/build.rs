@@ -2,13 +2,18 @@
 //!
 //! `proto` is a link to the repository's folder; `cargo package` copies the files behind it.
 
-use protox::{Compiler, prost_reflect::Kind};
+use protox::{
+    Compiler,
+    prost_reflect::{FieldDescriptor, Kind},
+};
 use std::{env, error::Error, fs, path::PathBuf};
 
 /// Our own API, which is served as JSON too.
 const API: &str = "quorate/gateway/v1/gateway.proto";
 /// The protocols of other systems.
 const FOREIGN: &[&str] = &["kubernetes/kms/v2/kms.proto"];
+/// The fields that JSON must have, because a call would succeed on zero bytes in their place.
+const PAYLOADS: &[&str] = &["plaintext", "message"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     compile_api()?;
@@ -32,7 +37,7 @@ fn compile_api() -> Result<(), Box<dyn Error>> {
     builder = builder.message_attribute(
         ".",
         r#"#[derive(serde::Serialize, serde::Deserialize)]
-           #[serde(default, deny_unknown_fields, rename_all = "camelCase")]"#,
+           #[serde(deny_unknown_fields, rename_all = "camelCase")]"#,
     );
     // These stop keeping items at the limit of a batch.
     for call in ["Encrypt", "Decrypt", "Reencrypt", "GenerateDataKey", "Derive"] {
@@ -44,19 +49,29 @@ fn compile_api() -> Result<(), Box<dyn Error>> {
     }
     for message in compiler.descriptor_pool().all_messages() {
         for field in message.fields() {
-            let codec = match field.kind() {
-                Kind::Bytes if field.is_list() => r#"with = "super::json::bytes_list""#,
-                Kind::Bytes => r#"with = "super::json::bytes""#,
-                Kind::Message(_) if !field.is_list() && !field.is_map() => {
-                    r#"deserialize_with = "super::json::object""#
-                }
-                _ => r#"deserialize_with = "super::json::nullable""#,
-            };
+            let codec = json_codec(&field);
             let attribute = format!("#[serde(alias = {:?}, {codec})]", field.name());
             builder = builder.field_attribute(format!(".{}", field.full_name()), attribute);
         }
     }
     Ok(builder.compile_fds(compiler.file_descriptor_set())?)
+}
+
+/// Returns serde's attributes for a field.
+fn json_codec(field: &FieldDescriptor) -> &'static str {
+    match field.kind() {
+        Kind::Bytes if field.is_list() => r#"default, with = "super::json::bytes_list""#,
+        Kind::Bytes if field.supports_presence() => {
+            r#"default, skip_serializing_if = "Option::is_none", with = "super::json::optional_bytes""#
+        }
+        Kind::Bytes if PAYLOADS.contains(&field.name()) => r#"with = "super::json::payload""#,
+        Kind::Bytes => r#"default, with = "super::json::bytes""#,
+        Kind::Message(_) if field.is_map() => r#"default, deserialize_with = "super::json::map""#,
+        Kind::Message(_) if !field.is_list() => {
+            r#"default, deserialize_with = "super::json::object""#
+        }
+        _ => r#"default, deserialize_with = "super::json::nullable""#,
+    }
 }
 
 fn parse(file: &str) -> Result<Compiler, protox::Error> {

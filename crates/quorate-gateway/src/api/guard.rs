@@ -96,12 +96,27 @@ fn refuse_unread(request: &Request) -> Result<(), Failure> {
         return Err(Failure::invalid("Content-Encoding is not supported: send the plain body"));
     }
     let is_stream = matches!(request.uri().path(), "/v1/encrypt-stream" | "/v1/decrypt-stream");
-    for name in ["Quorate-Key", "Quorate-Context", "Quorate-Claims", "Quorate-Approval"] {
+    for name in STREAM_HEADERS {
         if headers.get_all(name).iter().count() > usize::from(is_stream) {
             return Err(Failure::invalid(format!(
                 "only a stream over plain HTTP takes the header {name}, and once: use the field"
             )));
         }
     }
-    Ok(())
+    match headers.keys().find(|name| is_misspelt_header(name.as_str())) {
+        Some(name) => Err(Failure::invalid(format!(
+            "unknown header {name}: a stream takes {}",
+            STREAM_HEADERS.join(", ")
+        ))),
+        None => Ok(()),
+    }
 }
+
+/// Returns whether a header, named in lower case, looks like one of a stream and is none.
+fn is_misspelt_header(name: &str) -> bool {
+    let is_ours = name.strip_prefix("x-").unwrap_or(name).starts_with("quorate");
+    is_ours && !STREAM_HEADERS.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+const STREAM_HEADERS: [&str; 4] =
+    ["Quorate-Key", "Quorate-Context", "Quorate-Claims", "Quorate-Approval"];

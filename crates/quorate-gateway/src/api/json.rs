@@ -1,14 +1,14 @@
 //! The JSON mapping of proto3. `build.rs` attaches these codecs to the generated fields.
 
 use super::operations::wiped;
-use crate::base::Failure;
+use crate::base::{Failure, json::UniquePairs};
 use base64::{
     Engine,
     engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD},
 };
 use prost::bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use std::marker::PhantomData;
+use std::{collections::HashMap, marker::PhantomData};
 use zeroize::Zeroizing;
 
 /// Parses a request in UTF-8 or UTF-16. An empty body is the empty message.
@@ -66,6 +66,7 @@ fn describe(error: &serde_json::Error) -> String {
     match message.rsplit_once(", expected ") {
         // serde writes "invalid type: VALUE, expected TYPE", or the same with "invalid value".
         Some((found, expected)) if found.starts_with("invalid ") => format!("expected {expected}"),
+        _ if message.starts_with("missing field") => format!("{message}; {SEND_EMPTY}"),
         _ => message,
     }
 }
@@ -77,6 +78,13 @@ where
     T: Deserialize<'de> + Default,
 {
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+/// Reads a map, in which no name occurs twice.
+pub(super) fn map<'de, D: Deserializer<'de>>(
+    input: D,
+) -> Result<HashMap<String, String>, D::Error> {
+    nullable(input).map(|UniquePairs(pairs)| pairs)
 }
 
 /// Reads a field that is a message. serde alone would fill it from an array too.
@@ -128,6 +136,36 @@ pub(super) mod bytes {
     }
 }
 
+/// The codec of the data that a call encrypts or signs. `null` may be a value that was lost.
+pub(super) mod payload {
+    pub(crate) use super::bytes::serialize;
+    use super::{Bytes, Deserializer, SEND_EMPTY, de, optional_bytes};
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Bytes, D::Error> {
+        optional_bytes::deserialize(input)?
+            .ok_or_else(|| de::Error::custom(format!("expected base64, not null; {SEND_EMPTY}")))
+    }
+}
+
+/// The codec of an `optional bytes` field.
+pub(super) mod optional_bytes {
+    use super::{Base64, Bytes, Deserialize, Deserializer, Serialize, Serializer};
+
+    #[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
+    pub(crate) fn serialize<S: Serializer>(
+        bytes: &Option<Bytes>,
+        out: S,
+    ) -> Result<S::Ok, S::Error> {
+        bytes.clone().map(Base64).serialize(out)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        input: D,
+    ) -> Result<Option<Bytes>, D::Error> {
+        Ok(Option::deserialize(input)?.map(|Base64(bytes)| bytes))
+    }
+}
+
 /// The codec of a `repeated bytes` field.
 pub(super) mod bytes_list {
     use super::{Base64, Bytes, Deserializer, Serializer, nullable};
@@ -163,6 +201,8 @@ impl<'de> Deserialize<'de> for Base64 {
     }
 }
 
+const SEND_EMPTY: &str = "send \"\" if you mean no bytes";
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -171,9 +211,9 @@ mod tests {
     #[test]
     fn all_spellings_give_the_same_request() {
         for text in [
-            r#"{"associatedData": "+/8="}"#,
-            r#"{"associated_data": "-_8", "context": null, "plaintext": null}"#,
-            "\u{feff}{\"associatedData\": \"+/\\n8=\\n\"}\r\n",
+            r#"{"associatedData": "+/8=", "plaintext": ""}"#,
+            r#"{"associated_data": "-_8", "context": null, "plaintext": ""}"#,
+            "\u{feff}{\"plaintext\": \"\", \"associatedData\": \"+/\\n8=\\n\"}\r\n",
         ] {
             let request: WrapRequest = parse(text.as_bytes()).unwrap();
             assert_eq!(request.associated_data[..], [0xfb, 0xff]);
@@ -202,7 +242,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_item_of_a_page() {
-        let page = br#"{"items": [{}, {"context": "secret"}]}"#;
+        let page = br#"{"items": [{"plaintext": ""}, {"context": "secret"}]}"#;
         let message = parse::<crate::api::items::EncryptEachRequest>(page).err().unwrap().message;
         assert!(message.starts_with("field `items`: expected a map in items[1] at"), "{message}");
     }

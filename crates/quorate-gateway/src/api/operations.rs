@@ -7,9 +7,7 @@ use super::{
     proto::*,
     signing::public_key,
 };
-use crate::base::{
-    Failure, FailureKind, caller_context, note_refusal, refuse_alias, refuse_bulky_batch,
-};
+use crate::base::{Failure, FailureKind, caller_context, refuse_alias, refuse_bulky_batch};
 use prost::bytes::Bytes;
 use quorate_sdk::{Client, Format, Key, Millis, Purpose, ToUnwrap, ToWrap, Wrapped};
 use zeroize::Zeroizing;
@@ -85,11 +83,13 @@ impl Caller {
         let client = self.client_for(request.claims, request.approval, Repeat::AsksAgain).await?;
         let client = self.requiring(client, &request.key).await?;
         let plaintexts = client.decrypt_batch(&request.ciphertexts, &context).await?;
-        let results = plaintexts.into_iter().map(|item| match item.map_err(Failure::from) {
-            Ok(plaintext) => DecryptResult { plaintext: wiped(plaintext), error: String::new() },
-            Err(failure) => {
-                note_refusal(&failure);
-                DecryptResult { plaintext: Bytes::new(), error: failure.message }
+        let results = plaintexts.into_iter().map(|item| match item {
+            Ok(plaintext) => {
+                DecryptResult { plaintext: Some(wiped(plaintext)), ..Default::default() }
+            }
+            Err(error) => {
+                let ItemError { message, code, .. } = CallError::from(error).into();
+                DecryptResult { plaintext: None, error: message, code }
             }
         });
         Ok(DecryptBatchResponse { results: results.collect() })

@@ -13,7 +13,10 @@ use super::{
     streams::{Direction, Job, stalled},
 };
 use crate::{
-    base::{Failure, FailureKind, Meter, body_failure, grpc::is_grpc, json_response, read_body},
+    base::{
+        Failure, FailureKind, Meter, body_failure, grpc::is_grpc, json::UniquePairs, json_response,
+        read_body,
+    },
     timing::STREAM_STALL,
 };
 use axum::{
@@ -236,8 +239,8 @@ async fn http_stream(
     // The body is the raw data, so the other fields travel in headers.
     let headers = request.headers();
     let key = String::from_utf8_lossy(header_bytes(headers, "quorate-key")).into_owned();
-    let context = json_header(headers, "Quorate-Context")?;
-    let claims = json_header(headers, "Quorate-Claims")?;
+    let UniquePairs(context) = json_header(headers, "Quorate-Context")?;
+    let UniquePairs(claims) = json_header(headers, "Quorate-Claims")?;
     let approval = Some(json_header(headers, "Quorate-Approval")?);
     // The first piece may take long, as in `pg_dump | curl`, and hyper keeps it small.
     meter(request.extensions()).begin_stream();

@@ -6,15 +6,18 @@ use super::{
     oaep::{Algorithm, require_symmetric},
     spec::SYMMETRIC_DEFAULT,
 };
-use crate::base::{FailureKind, caller_context, json::Blob, log_liars};
+use crate::base::{
+    FailureKind, caller_context,
+    json::{Blob, UniquePairs},
+    log_liars,
+};
 use axum::response::Response;
 use quorate_sdk::{EncryptionContext, Purpose};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeMap;
 
-pub(super) type Pairs = Option<BTreeMap<String, String>>;
+pub(super) type Pairs = Option<UniquePairs>;
 
 /// The fields from which the answers are made. A struct keeps the plaintext out of a
 /// `serde_json::Value`, which is not wiped.
@@ -271,7 +274,7 @@ fn random_bytes(length: usize) -> Result<Blob, KmsError> {
 }
 
 fn context(pairs: Pairs) -> Result<EncryptionContext, KmsError> {
-    Ok(caller_context(pairs.unwrap_or_default())?)
+    Ok(caller_context(pairs.unwrap_or_default().0)?)
 }
 
 // The limits of AWS KMS, in bytes.

@@ -39,7 +39,7 @@ impl Algorithm {
             return Err(KmsError::new(FailureKind::WrongPurpose, text));
         }
         Spec::from_key(key, None)?;
-        if context.as_ref().is_some_and(|pairs| !pairs.is_empty()) {
+        if context.as_ref().is_some_and(|pairs| !pairs.0.is_empty()) {
             return Err(KmsError::invalid(
                 "EncryptionContext is not supported with an asymmetric key, which cannot bind it",
             ));

@@ -3,7 +3,7 @@
 use crate::base::Failure;
 use base64::{Engine, display::Base64Display, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use std::ops::Deref;
+use std::{collections::HashMap, ops::Deref};
 use zeroize::Zeroizing;
 
 /// Parses a body. The error never quotes it, since it may contain a plaintext.
@@ -15,7 +15,7 @@ pub(crate) fn parse<T: de::DeserializeOwned>(body: &[u8]) -> Result<T, Failure> 
     serde_json::from_slice(body).map_err(|error| {
         let mut reason = error.to_string();
         // Other errors about the data can quote a value, and are reduced to their position.
-        let harmless = ["missing field", "duplicate field", NOT_BASE64];
+        let harmless = ["missing field", "duplicate field", NOT_BASE64, REPEATED_NAME];
         if error.is_data() && !harmless.iter().any(|start| reason.starts_with(start)) {
             reason = format!("wrong type at line {} column {}", error.line(), error.column());
         }
@@ -57,7 +57,38 @@ impl<'de> Deserialize<'de> for Blob {
     }
 }
 
+/// An object of strings, such as a context. A plain map would drop all but one value of a name.
+#[derive(Clone, Default)]
+pub(crate) struct UniquePairs(pub(crate) HashMap<String, String>);
+
+impl<'de> Deserialize<'de> for UniquePairs {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(PairsVisitor)
+    }
+}
+
+struct PairsVisitor;
+
+impl<'de> de::Visitor<'de> for PairsVisitor {
+    type Value = UniquePairs;
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("a map")
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, mut map: A) -> Result<UniquePairs, A::Error> {
+        let mut pairs = HashMap::new();
+        while let Some((name, value)) = map.next_entry()? {
+            if pairs.insert(name, value).is_some() {
+                return Err(de::Error::custom(REPEATED_NAME));
+            }
+        }
+        Ok(UniquePairs(pairs))
+    }
+}
+
 const NOT_BASE64: &str = "a value is not Base64";
+const REPEATED_NAME: &str = "expected each name only once";
 
 #[cfg(test)]
 mod tests {
@@ -70,6 +101,12 @@ mod tests {
             let failure = parse::<BTreeMap<String, Blob>>(body.as_bytes()).err().unwrap();
             assert!(!failure.message.contains("4711"), "{failure}");
         }
+    }
+
+    #[test]
+    fn repeated_names_are_refused() {
+        let failure = parse::<UniquePairs>(br#"{"row": "1", "\u0072ow": "2"}"#).err().unwrap();
+        assert!(failure.message.contains(REPEATED_NAME), "{failure}");
     }
 
     /// Some JSON libraries escape `/` and `=`.
