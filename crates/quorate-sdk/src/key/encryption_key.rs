@@ -21,7 +21,8 @@ use std::sync::Arc;
 /// Unlike a [`Key`] it carries no certificate. Senders must get it from a source that they trust.
 ///
 /// # Data loss
-/// Its encoding has no [state](Key::state), so a sender goes on encrypting after the key's deletion.
+/// It never expires, and its encoding has no state, so an offline sender goes on encrypting after the
+/// key's deletion.
 #[derive(Clone, Debug)]
 pub struct EncryptionKey {
     cluster: Fingerprint,
@@ -143,7 +144,7 @@ impl EncryptionKey {
     ///
     /// # Errors
     /// [`Error::Invalid`] for more than 256 TiB; [`Error::Refused`] if the [`Key`] that it came from
-    /// refuses.
+    /// is known to be retired.
     pub fn encrypt(&self, plaintext: &[u8], context: &EncryptionContext) -> Result<Vec<u8>, Error> {
         let Self { cluster, name, version, point, hybrid, seen } = self;
         must_be_kept(seen.as_deref(), *version)?;
