@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness import ROOT
-from table import COLUMNS, EXCEPTIONS, GROUPS, OK, PURPOSES, SITUATIONS, Row, Situation
+from table import COLUMNS, GROUPS, OK, PURPOSES, SITUATIONS, Row, Situation
 
 PAGE = ROOT / "docs/reference/call-behaviour.md"
 # The page's own text ends with this line.
@@ -35,7 +35,7 @@ CALLS = {
 
 
 def render() -> str:
-    return "\n".join([*map(section, SITUATIONS.values()), exceptions()])
+    return "\n".join(map(section, SITUATIONS.values()))
 
 
 def section(situation: Situation) -> str:
@@ -45,15 +45,6 @@ def section(situation: Situation) -> str:
     return f"## {situation.title}\n\n{situation.text}\n\n" + table(
         ["call", "result", "retry", *COLUMNS], rows
     )
-
-
-def exceptions() -> str:
-    rows = [
-        [str(number), GROUPS[exception.group].title, code(exception.result), exception.reason]
-        for number, exception in enumerate(EXCEPTIONS.values(), 1)
-    ]
-    text = "These differences stay, because programs that were written against a release may rely on them."
-    return f"## Exceptions\n\n{text}\n\n" + table(["number", "client", "result", "released behaviour"], rows)
 
 
 def describe(row: Row) -> str:
@@ -71,10 +62,8 @@ def result(situation: Situation, row: Row) -> str:
     text = code(row.result)
     if row.result == OK and any(other.made_by > 1 for other in situation.rows):
         text += f" with version {row.made_by}"
-    if row.note:
-        text += f", {row.note}"
-    if numbers := sorted(list(EXCEPTIONS).index(name) + 1 for name in row.exceptions):
-        text += f" ([except {', '.join(map(str, numbers))}](#exceptions))"
+    if row.at_gateway:
+        text += f"; through the gateway {code(row.at_gateway)}"
     return text
 
 

@@ -24,13 +24,6 @@ class Group:
 
 
 @dataclass(frozen=True)
-class Exemption:
-    group: str
-    reason: str
-    result: str
-
-
-@dataclass(frozen=True)
 class Expected:
     result: str
     retry: bool
@@ -49,8 +42,7 @@ class Row:
     made_by: int = 1
     retry: bool = False
     described: str = ""
-    note: str = ""
-    exceptions: list[str] = field(default_factory=list)
+    at_gateway: str = ""
 
     def expected(self, name: str) -> Expected | None:
         """Returns what a group of clients must do, or None if it has no such call."""
@@ -59,8 +51,8 @@ class Row:
             return None
         if self.call in group.raises:
             return Expected(ENGINE_ERROR, False, 0)
-        results = {EXCEPTIONS[exception].group: EXCEPTIONS[exception].result for exception in self.exceptions}
-        return Expected(results.get(name, self.result), self.retry, self.trips[group.column])
+        result = self.at_gateway if name == "gateway" and self.at_gateway else self.result
+        return Expected(result, self.retry, self.trips[group.column])
 
 
 @dataclass(frozen=True)
@@ -82,7 +74,6 @@ class Situation:
 
 _TABLE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
 COLUMNS: list[str] = _TABLE["columns"]
-EXCEPTIONS = {name: Exemption(**fields) for name, fields in _TABLE["exceptions"].items()}
 GROUPS = {name: Group(**fields) for name, fields in _TABLE["groups"].items()}
 SITUATIONS = {
     name: Situation(name, **{**fields, "rows": [Row(**row) for row in fields["rows"]]})

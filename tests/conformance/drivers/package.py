@@ -72,9 +72,6 @@ def main() -> None:
                 result = answer(client, json.loads(line))
             except QuorateError as error:
                 result = reply(error)
-            except (AttributeError, TypeError) as error:
-                # An earlier release lacks some calls and arguments, and can still be tried on the others.
-                result = {"error": {"code": type(error).__name__, "retryable": False, "message": str(error)}}
             print(json.dumps(result), flush=True)
 
 
