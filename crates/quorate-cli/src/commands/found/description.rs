@@ -259,7 +259,7 @@ impl Description {
             false => file.set("own_nodes", list(&self.own_nodes)),
         };
         file.table("clients").set("# shop", "\"KEY\"   # as `quorate client keygen` prints it");
-        file.0 += "\n# [keys.invoices]\n# purpose = \"decrypt\"\n# clients = [\"shop\"]\n";
+        file.0 += "\n# [keys.invoices]\n# purpose = \"wrap\"\n# clients = [\"shop\"]\n";
         if !custodians.is_empty() {
             file.table("backup").set("threshold", self.custodians_needed);
             self.backup.write(&mut file).custodians(custodians);
