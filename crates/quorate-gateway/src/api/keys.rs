@@ -10,6 +10,7 @@ use crate::base::note_order;
 use crate::base::{Created, Failure, FailureKind, Scheme, rsa_creation_refusal};
 use quorate_sdk::{
     Key, KeyName, KeySummary, KeyVersion, Millis, Operation, Purpose, Suite,
+    error_codes::{self as codes, Diagnostic},
     types::Grantee,
     types::{
         Disabled, SetAccess, SetKeyState, Tag, TagName, TagValue,
@@ -137,7 +138,8 @@ impl Caller {
         // A success would tell the caller that the key works again.
         if self.revise("enable_key", &request.key, Claim::Gives, edit).await?.deletion.is_some() {
             let message = format!("key {} is scheduled for deletion: cancel that", request.key);
-            return Err(Failure::new(FailureKind::Disabled, message).into());
+            let cause = Diagnostic::new(&codes::PENDING_DELETION).with("key", request.key.as_str());
+            return Err(Failure::new(FailureKind::Disabled, message).diagnosed(cause).into());
         }
         Ok(EnableKeyResponse {})
     }

@@ -128,13 +128,20 @@ impl Caller {
     }
 
     pub(super) async fn derive(&self, request: DeriveRequest) -> Result<DeriveResponse> {
-        let DeriveRequest { key, input, context, version, claims, approval } = request;
+        let DeriveRequest { key, input, context, version, newest, claims, approval } = request;
         // proto3 cannot tell it from a forgotten field, which would give all users one secret.
         if input.is_empty() {
             return Err(CallError::invalid("input is missing or empty"));
         }
-        let batch =
-            DeriveBatchRequest { key, inputs: vec![input], context, version, claims, approval };
+        let batch = DeriveBatchRequest {
+            key,
+            inputs: vec![input],
+            context,
+            version,
+            newest,
+            claims,
+            approval,
+        };
         let DeriveBatchResponse { secrets, version } =
             self.derive_all(batch, Repeat::Continues).await?;
         Ok(DeriveResponse { secret: single(secrets), version })
@@ -153,6 +160,13 @@ impl Caller {
         repeat: Repeat,
     ) -> Result<DeriveBatchResponse> {
         check_batch(&request.inputs)?;
+        // A default to the newest version would give other secrets after a rotation.
+        if request.newest == (request.version != 0) {
+            return Err(CallError::invalid(
+                "each version of a key derives different secrets: give either version (1 if the key \
+                 was never rotated), or newest",
+            ));
+        }
         let context = caller_context(request.context)?;
         let key = self.fixed_key(&request.key, request.version).await?;
         let client = self.client_for(request.claims, request.approval, repeat).await?;

@@ -2,7 +2,7 @@
 //! ciphertext (RFC 8017) with an empty label, as at AWS.
 //!
 //! AWS never rotates such a key, so its API has no field for a version. Each version therefore has an
-//! id of its own, and a name or an alias stands for the newest few.
+//! id of its own, and a name or an alias stands for all enabled ones.
 
 use super::{
     call::{Call, NamedKey},
@@ -11,8 +11,8 @@ use super::{
     key_id::KeyId,
     spec::{OAEP_ALGORITHMS, SYMMETRIC_DEFAULT, Spec},
 };
-use crate::base::{FailureKind, Outcome, RSA_ONLY_SIGNS, json::Blob, log_liars, oaep_public_key};
-use quorate_sdk::{EncryptionContext, Key, KeyVersion, rsa::Oaep};
+use crate::base::{FailureKind, RSA_ONLY_SIGNS, json::Blob, log_liars, oaep_public_key};
+use quorate_sdk::{EncryptionContext, Key, rsa::Oaep};
 
 /// An `EncryptionAlgorithm` of RSA.
 pub(super) struct Algorithm {
@@ -61,10 +61,6 @@ impl Algorithm {
     }
 
     /// Decrypts, and returns the ARN of the version that has done so with the plaintext.
-    ///
-    /// # Security
-    /// Every bad ciphertext is tried with the same versions and gets the same error. So the further
-    /// tries tell a caller no more than calls with the ids of those versions would.
     pub(super) async fn decrypt(
         &self,
         call: &Call,
@@ -76,26 +72,11 @@ impl Algorithm {
         let named = call.key(key_id).await?;
         self.check(&named.key, context)?;
         let context = EncryptionContext::default();
-        let mut refusal =
-            KmsError::new(FailureKind::Disabled, format!("{} is disabled.", named.arn()));
-        for version in versions_to_try(call, &named).await? {
-            let key = match call.backend.key_version(named.name(), version).await {
-                // This version's ceremony never finished, and the next version replaced it.
-                Err(failure) if failure.kind == FailureKind::NotFound => continue,
-                key => key?,
-            };
-            let opened =
-                call.client.decrypt_oaep_with_report(&key, &self.oaep, ciphertext, &context);
-            match opened.await.map_err(KmsError::from) {
-                Ok((plaintext, report)) => {
-                    log_liars(&report);
-                    return Ok((arn(call, key_id, &named, &key)?, Blob(plaintext)));
-                }
-                Err(error) if error.kind() == FailureKind::BadCiphertext => refusal = error,
-                Err(error) => return Err(error),
-            }
-        }
-        Err(refusal)
+        let versions = call.versions_to_try(&named).await?;
+        let (plaintext, report, key) =
+            call.client.decrypt_oaep_trying(&versions, &self.oaep, ciphertext, &context).await?;
+        log_liars(&report);
+        Ok((arn(call, key_id, &named, key)?, Blob(plaintext)))
     }
 }
 
@@ -112,19 +93,6 @@ pub(super) fn require_symmetric(key: &Key) -> Result<(), KmsError> {
     Err(KmsError::new(FailureKind::WrongPurpose, text))
 }
 
-/// Returns the version that an id names, or else the newest enabled ones, from the newest.
-async fn versions_to_try(call: &Call, named: &NamedKey) -> Result<Vec<u32>, KmsError> {
-    let newest = named.key.version().get();
-    if named.is_fixed || newest == 1 {
-        return Ok(vec![newest]);
-    }
-    let state = call.backend.last_state(&named.key).await?;
-    named.require_kept(&state)?;
-    let versions = (1..=newest).rev().filter_map(KeyVersion::new);
-    let enabled = versions.filter(|version| !state.disabled.includes(*version));
-    Ok(enabled.take(MAX_TRIES).map(KeyVersion::get).collect())
-}
-
 /// Returns the ARN for an answer. The Encryption SDK compares it with the one that it has sent.
 fn arn(call: &Call, key_id: &str, named: &NamedKey, used: &Key) -> Result<String, KmsError> {
     let sent = KeyId::parse(key_id)?;
@@ -137,5 +105,3 @@ fn names() -> String {
 }
 
 const NO_KEY_ID: &str = "KeyId must not be null: the ciphertext of an asymmetric key names no key";
-/// The most versions that a name or an alias tries. Nodes log and count each try as a use.
-const MAX_TRIES: usize = 4;

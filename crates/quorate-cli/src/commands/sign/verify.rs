@@ -121,12 +121,13 @@ impl Signers {
             (key, Some(status))
         };
         args.rsa.check_key(&first)?;
-        let others = match args.key_version {
-            Some(_) => Ok(Vec::new()),
-            None => other_versions(client, &first).await,
+        let mut others = Vec::new();
+        let gap = match args.key_version {
+            Some(_) => None,
+            None => list_versions(client, &first, &mut others).await.err(),
         };
-        let gap = others.as_ref().err().cloned();
-        let versions = [first].into_iter().chain(others.unwrap_or_default());
+        others.retain(|key| key.version() != first.version());
+        let versions = [first].into_iter().chain(others.into_iter().rev());
         let versions = versions.map(Key::allowing_retired).collect();
         Ok(Self { versions, gap, verdicts: BTreeMap::new(), first_status })
     }
@@ -156,14 +157,16 @@ impl Signers {
     }
 }
 
-/// Returns all versions but the one that signs, from the newest down.
-async fn other_versions(client: &Client, signer: &Key) -> Result<Vec<Key>, Failure> {
+/// Lists a key's versions. After a failure, the list has those that are within reach.
+async fn list_versions(client: &Client, signer: &Key, list: &mut Vec<Key>) -> Result<(), Failure> {
+    let name = signer.name().as_str();
     // The look-up has pinned the newest version, which may be published ahead.
-    let newest = client.pinned_key(signer.name().as_str())?.unwrap_or_else(|| signer.clone());
-    let mut versions = client.versions(&newest).await?;
-    versions.retain(|key| key.version() != signer.version());
-    versions.reverse();
-    Ok(versions)
+    let newest = client.pinned_key(name)?.unwrap_or_else(|| signer.clone());
+    *list = client.versions(&newest).await?;
+    for version in client.unreachable_versions(list).await {
+        list.push(client.version_record(name, version).await?);
+    }
+    Ok(())
 }
 
 /// Returns the first version that passes a check, or else the failure of the first.
