@@ -127,9 +127,12 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
     }
     await_new_coordinator(&meeting, &identity).await?;
     Box::pin(run_on_new_nodes(cx, &dir, &cluster, &mut meeting.room)).await?;
-    let mut report =
-        confirm(cx, RecoveryConfirm::new(&dir, args.yes, false).choosing(&args.keep, &args.drop))
-            .await?;
+    let own = RecoveryConfirm::new(&dir, args.yes, false).choosing(&args.keep, &args.drop);
+    let confirming = || Box::pin(confirm::run(cx, &own));
+    // That others have yet to sign is no failure here, since the relay brings them.
+    let confirmed =
+        if roster.quorum > 1 { effect::watch(confirming).await.0 } else { confirming().await };
+    let mut report = confirmed?.report();
     send_own(&mut meeting.room, &dir, &me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
     flush(&mut meeting.room).await?;
     meeting.room.send(CONFIRM, []);
@@ -434,20 +437,14 @@ pub(crate) async fn sign(
         is_plan(topic) || topic.starts_with("file/confirm/") || topic.starts_with("file/refresh/")
     })
     .await?;
-    let mut report =
-        confirm(cx, RecoveryConfirm::new(&dir, args.yes, false).choosing(&args.keep, &args.drop))
-            .await?;
+    let own = RecoveryConfirm::new(&dir, args.yes, false).choosing(&args.keep, &args.drop);
+    let mut report = Box::pin(confirm::run(cx, &own)).await?.report();
     report.text = without_advice(&report);
     send_own(room, &dir, me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
     flush(room).await?;
     room.send(topic::DONE, []);
     flush(room).await?;
     Ok(report)
-}
-
-/// Confirms for one operator. That others have yet to sign is no failure here, since the relay brings them.
-async fn confirm(cx: &Context, args: RecoveryConfirm) -> Result<Report, Failure> {
-    Ok(effect::watch(|| Box::pin(confirm::run(cx, &args))).await.0?.report())
 }
 
 /// Sends those of an operator's files that exist. `{}` stands for the name.
