@@ -1,6 +1,6 @@
 //! Orders that several operators sign: what each of them is shown, and many at once.
 
-use quorate_tests::{Cluster, ok, stderr};
+use quorate_tests::{Cluster, left_pending, ok, stderr};
 use quorate_types::{
     Action, Format, Order, SignedOrder,
     armor::{self, Title},
@@ -23,9 +23,9 @@ fn show(cluster: &Cluster, home: &str, order: &str) -> (String, Value) {
 fn both(cluster: &Cluster, order: &str, command: &[&str]) -> String {
     let mut command = command.to_vec();
     command.extend(["--order-out", order]);
-    ok(&cluster.operator(&command));
+    left_pending(&cluster.operator(&command));
     let signed = cluster.quorate("operator-2", &["order", "sign", order, "--yes"], b"");
-    ok(&signed);
+    left_pending(&signed);
     ok(&cluster.quorate("operator-2", &["order", "submit", order], b""));
     stderr(&signed)
 }
@@ -60,7 +60,7 @@ fn signers_see_changes_to_the_current_epoch() {
     both(&cluster, &order, &["share", "refresh", "demo"]);
 
     let to = ["share", "reshare", "demo", "--committee", "2,3,4,6", "--order-out", &order];
-    let written = ok(&cluster.operator(&to));
+    let written = left_pending(&cluster.operator(&to));
     assert!(written.contains("JOINS") && written.contains("LEAVES"), "{written}");
     for home in ["operator-1", "operator-3"] {
         let (shown, json) = show(&cluster, home, &order);
@@ -85,14 +85,14 @@ fn signers_see_changes_to_the_current_epoch() {
     let (card, roster) = (cluster.new_node(3, "node-3b"), path(&cluster, "roster"));
     let card = card.to_str().expect("a path");
     let replace = ["cluster", "replace", "3", "--node-file", card, "--roster-out", &roster];
-    ok(&cluster.operator(&replace));
-    ok(&cluster.quorate("operator-2", &["cluster", "sign", &roster, "--yes"], b""));
+    left_pending(&cluster.operator(&replace));
+    left_pending(&cluster.quorate("operator-2", &["cluster", "sign", &roster, "--yes"], b""));
     ok(&cluster.quorate("operator-2", &["cluster", "submit", &roster], b""));
     cluster.give_roster_of("operator-2", "node-3b");
     cluster.start_node_in(3, "node-3b");
     cluster.wait_until_serving();
     let orders = path(&cluster, "orders");
-    ok(&cluster.operator(&["cluster", "apply", "--order-out", &orders]));
+    left_pending(&cluster.operator(&["cluster", "apply", "--order-out", &orders]));
     let order = format!("{orders}/demo.order");
     for home in ["operator-1", "operator-2", "operator-3"] {
         let (shown, json) = show(&cluster, home, &order);
@@ -142,7 +142,7 @@ fn new_key_needs_a_purpose_and_named_clients() {
             );
         }
         for (option, clients) in [("--no-client", 0), ("--client=client", 1)] {
-            ok(&draft(&["--purpose", "wrap", option]));
+            left_pending(&draft(&["--purpose", "wrap", option]));
             let text = std::fs::read_to_string(&order).expect("an order");
             let signed: SignedOrder = armor::read(Title::ORDER, &text).expect("an order's text");
             let grants = match Order::from_bytes(&signed.0.body).expect("an order's body").action {
@@ -178,7 +178,7 @@ fn stale_orders_must_be_written_again() {
     let grant = ["key", "grant", "old", "--client", "client", "--days", "9"];
     for command in [&create[..], &grant[..]] {
         let file = format!("{dir}/{}.order", command[2]);
-        ok(&cluster.operator(&[command, &["--order-out", file.as_str()][..]].concat()));
+        left_pending(&cluster.operator(&[command, &["--order-out", file.as_str()][..]].concat()));
     }
     both(
         &cluster,
@@ -186,7 +186,7 @@ fn stale_orders_must_be_written_again() {
         &["key", "create", "new", "--purpose=decrypt", "--client=client", "--grant-days", "5"],
     );
     both(&cluster, &order, &["key", "grant", "old", "--client", "client", "--days", "5"]);
-    ok(&cluster.quorate("operator-2", &["order", "sign", &dir, "--yes"], b""));
+    left_pending(&cluster.quorate("operator-2", &["order", "sign", &dir, "--yes"], b""));
     let said = stderr(&cluster.quorate("operator-2", &["order", "submit", &dir], b""));
     assert!(said.contains("2 keys failed") && said.contains("write them again"), "{said}");
     assert!(!said.contains("to finish the rest"), "{said}");
@@ -225,10 +225,15 @@ fn directory_of_orders_is_signed_and_submitted() {
     for k in 0..KEYS {
         let (name, file) = (format!("key-{k:02}"), format!("{births}/key-{k:02}.order"));
         let committee = ["--committee", "1,2,3,4,5", "--order-out", &file];
-        ok(&cluster.operator(
-            &[&["key", "create", &name, "--purpose=decrypt", "--client=client"], &committee[..]]
+        left_pending(
+            &cluster.operator(
+                &[
+                    &["key", "create", &name, "--purpose=decrypt", "--client=client"],
+                    &committee[..],
+                ]
                 .concat(),
-        ));
+            ),
+        );
     }
     let alone = submit(&births);
     assert!(!alone.status.success() && stderr(&alone).contains("12 keys failed"), "{alone:?}");
@@ -244,9 +249,9 @@ fn directory_of_orders_is_signed_and_submitted() {
     assert!(stderr(&sign(&births)).contains("x.order"));
     std::fs::remove_file(damaged).expect("it is there");
     assert!(stderr(&submit(&births)).contains("12 keys failed"), "nobody has signed anything");
-    let signed = ok(&sign(&births));
+    let signed = left_pending(&sign(&births));
     assert!(signed.starts_with("12 orders signed, 0 were already; all have"), "{signed}");
-    assert!(ok(&sign(&births)).starts_with("0 orders signed, 12 were already"));
+    assert!(left_pending(&sign(&births)).starts_with("0 orders signed, 12 were already"));
     assert_eq!(json_of(&submit(&births))["done"], KEYS);
     let again = json_of(&submit(&births));
     assert_eq!((&again["done"], &again["before"]), (&json!(0), &json!(KEYS)), "{again}");
@@ -257,11 +262,11 @@ fn directory_of_orders_is_signed_and_submitted() {
     both(&cluster, &rotate, &["key", "rotate", "key-03"]);
     let drain = path(&cluster, "drain");
     let to = ["share", "drain", "1", "--to", "6", "--order-out", &drain];
-    let written = ok(&cluster.operator(&to));
+    let written = left_pending(&cluster.operator(&to));
     assert!(written.contains("13 orders written"), "{written}");
     let signing = sign(&drain);
     let shown = stderr(&signing);
-    ok(&signing);
+    left_pending(&signing);
     assert!(shown.contains("13 ORDERS: 13 reshare"), "{shown}");
     let line = |what: &str| shown.lines().find(|l| l.contains(what)).unwrap_or_default();
     assert!(line("JOINS").contains("node-6 (") && line("JOINS").ends_with("13 keys"), "{shown}");
@@ -295,8 +300,8 @@ fn directory_of_orders_is_signed_and_submitted() {
     // Orders of before a change of the roster are named, and none is signed.
     let port = ["cluster", "endpoint", "6", "127.0.0.1:9", "--roster-out"];
     let roster = path(&cluster, "roster");
-    ok(&cluster.operator(&[&port[..], &[&roster]].concat()));
-    ok(&cluster.quorate("operator-2", &["cluster", "sign", &roster, "--yes"], b""));
+    left_pending(&cluster.operator(&[&port[..], &[&roster]].concat()));
+    left_pending(&cluster.quorate("operator-2", &["cluster", "sign", &roster, "--yes"], b""));
     ok(&cluster.quorate("operator-2", &["cluster", "submit", &roster], b""));
     let old = sign(&drain);
     assert!(stderr(&old).contains("it was made under roster version 1, and 2 holds"), "{old:?}");
