@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_coordinator::init::{Init, card_text};
-use quorate_node::InitOptions;
+use quorate_node::{InitOptions, KekSource};
 use std::{
     fs,
     path::PathBuf,
@@ -72,6 +72,7 @@ impl Parties {
             format!("Provider {index}").parse().unwrap(),
             country.parse().unwrap(),
             country.parse().unwrap(),
+            KekSource::File("kek".into()),
         );
         quorate_node::init(&options).unwrap();
         fs::copy(self.at(&name).join("node.card"), self.at("cards").join(name)).unwrap();
@@ -102,6 +103,22 @@ impl Parties {
         let init = ["cluster", "init", &cards, "--threshold", "2", "--roster-out", &bundle];
         self.run("alice", &init)
     }
+}
+
+#[test]
+fn offline_bootstrap_writes_the_first_file() {
+    let parties = Parties::new();
+    let made = ok(&parties.init());
+    assert!(made.contains("quorate apply"), "{made}");
+    let text = fs::read_to_string(parties.at("cluster.toml")).unwrap();
+    for line in ["authoritative = true", "refresh_every = \"30d\"", "threshold = 2", "shop = "] {
+        assert!(text.lines().any(|stated| stated.starts_with(line)), "{line}: {text}");
+    }
+
+    let other = Parties::new();
+    fs::write(other.at("cluster.toml"), &text).unwrap();
+    assert!(ok(&other.init()).contains("/cluster-"));
+    assert_eq!(fs::read_to_string(other.at("cluster.toml")).unwrap(), text, "it is another's");
 }
 
 #[test]

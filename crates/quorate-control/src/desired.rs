@@ -39,8 +39,10 @@ use toml::Spanned;
 /// What a file asks for. Whatever it leaves out stays as it is.
 #[derive(Clone, Debug, Default)]
 pub struct Desired {
-    /// Whether access and rules that the file does not show count as drift.
+    /// Whether the file claims the whole cluster: all that it omits is drift, and is opposed in others' plans.
     pub is_authoritative: bool,
+    /// Whether the file says that it has only a part of the cluster, so that a check ignores what it omits.
+    pub is_partial: bool,
     pub clients: BTreeMap<PartyName, PublicKey>,
     pub revoked: Vec<PublicKey>,
     pub groups: BTreeMap<GroupName, SetGroup>,
@@ -93,7 +95,11 @@ impl Desired {
             return Err(source.mistake(0..0, text));
         }
         source.check_cluster(snapshot.cluster.fingerprint())?;
-        let desired = Self { is_authoritative: file.authoritative, ..Self::default() };
+        let desired = Self {
+            is_authoritative: file.authoritative == Some(true),
+            is_partial: file.authoritative == Some(false),
+            ..Self::default()
+        };
         let mut resolver = Resolver { source, snapshot, desired };
         // A mistyped default must show before the first key that needs it.
         file.defaults.purpose.iter().try_for_each(|word| resolver.purpose(word).map(drop))?;
@@ -106,6 +112,16 @@ impl Desired {
         file.mandates.iter().try_for_each(|(prefix, terms)| resolver.add_mandate(prefix, terms))?;
         file.backup.iter().try_for_each(|backup| resolver.add_backup(backup))?;
         Ok(resolver.desired)
+    }
+
+    /// Returns whether a remark names something that the file omits, and that makes a check fail.
+    #[must_use]
+    pub fn must_list(&self, remark: &Remark) -> bool {
+        match (self.is_authoritative, self.is_partial) {
+            (true, _) => remark.kind() == RemarkKind::Unlisted,
+            (_, true) => false,
+            _ => remark.is_unlisted_access(),
+        }
     }
 
     /// Returns whether the file decides a subject.

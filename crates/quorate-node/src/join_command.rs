@@ -119,12 +119,12 @@ fn first_card(args: &JoinArgs, site: &Site) -> Result<NodeCard, Failure> {
     let home = &args.home;
     let create = || {
         let Site { index, name, endpoint, provider, home: seat, location } = site.clone();
+        let kek = args.kek()?.unwrap_or_else(|| KekSource::File(KEK_FILE.into()));
         let options = InitOptions {
             index,
             listen: args.listen,
             metrics_listen: args.metrics_listen,
-            kek: args.kek()?.unwrap_or_else(|| KekSource::File(KEK_FILE.into())),
-            ..InitOptions::new(home, name, endpoint, provider, seat, location)
+            ..InitOptions::new(home, name, endpoint, provider, seat, location, kek)
         };
         init(&options).map_err(Failure::config)
     };

@@ -131,7 +131,8 @@ mod examples {
   quorate-node join $INVITATION --archive /var/lib/quorate-archive";
     pub(super) const INIT: &str = r"Examples:
   quorate-node init --home /var/lib/quorate-node --name node-1 --endpoint node-1.example.org:7400 \
-    --provider Nordlys --home-jurisdiction NO --location DE --public-out node-1.card";
+    --provider Nordlys --home-jurisdiction NO --location DE --kek-file /etc/quorate/kek \
+    --public-out node-1.card";
     pub(super) const ENROL: &str = "Examples:
   quorate-node enrol --home /var/lib/quorate-node --roster roster.json --fingerprint $FINGERPRINT";
     pub(super) const RUN: &str = "Examples:
@@ -198,7 +199,8 @@ struct InitArgs {
     /// The address on which to serve metrics over plain HTTP.
     #[arg(long, value_parser = listen_address)]
     metrics_listen: Option<SocketAddr>,
-    /// The key-encryption key: a file of 32 bytes, made if it is missing. Default: HOME/kek.
+    /// The key-encryption key: a file of 32 bytes, made if it is missing. Keep it outside the home,
+    /// such as in /etc/quorate/kek. This or one of the next two options is required.
     #[arg(long, conflicts_with = "passphrase_file")]
     kek_file: Option<PathBuf>,
     /// A file that names a program which prints the key: command = ["PROGRAM", "ARGUMENT"].
@@ -322,21 +324,22 @@ impl Failure {
     }
 }
 
+const NO_KEK: &str = "name the key-encryption key, outside the home that it protects: --kek-file \
+    /etc/quorate/kek, --kek-command FILE or --passphrase-file FILE";
+
 fn create_home(args: InitArgs) -> Result<ExitCode, Failure> {
     // A missing key file would be made, so a mistyped path must fail here.
     args.kek_command.as_deref().map(KekCommand::from_file).transpose().map_err(Failure::config)?;
-    // A passphrase takes precedence. The default is a key file inside the home.
+    let home = args.home.home.clone();
     let kek = match (args.kek_file.or(args.kek_command), args.passphrase_file) {
         (_, Some(file)) => KekSource::PassphraseFile(absolute(&file)?),
-        (Some(file), None) => KekSource::File(absolute(&file)?),
-        (None, None) => KekSource::File("kek".into()),
+        (Some(file), None) => key_file(&home, &file)?,
+        (None, None) => return Err(Failure(NO_KEK.into(), USAGE)),
     };
-    let home = args.home.home.clone();
     let options = InitOptions {
         index: NodeIndex::new(args.index).map_err(Failure::config)?,
         listen: args.listen,
         metrics_listen: args.metrics_listen,
-        kek,
         public_out: args.public_out,
         ..InitOptions::new(
             args.home.home,
@@ -345,6 +348,7 @@ fn create_home(args: InitArgs) -> Result<ExitCode, Failure> {
             args.provider,
             args.home_jurisdiction,
             args.location,
+            kek,
         )
     };
     let card = init(&options).map_err(Failure::config)?;
@@ -376,6 +380,12 @@ fn check_kek(args: &CheckKekArgs) -> Result<ExitCode, Failure> {
 /// Makes a command-line path absolute, since `node.toml` would resolve it against the home.
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(Failure::config)
+}
+
+/// Returns the setting for a key file. One that the administrator puts into the home moves with it.
+fn key_file(home: &Path, file: &Path) -> Result<KekSource, Failure> {
+    let file = absolute(file)?;
+    Ok(KekSource::File(file.strip_prefix(absolute(home)?).unwrap_or(&file).to_owned()))
 }
 
 fn join(args: &EnrolArgs) -> Result<ExitCode, Failure> {

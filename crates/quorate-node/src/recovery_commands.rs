@@ -1,12 +1,11 @@
 //! `quorate-node recovery`: the options, the prompt and the output. Part of the program, not of the
 //! library.
 
-use crate::{Failure, absolute, print_error};
+use crate::{Failure, absolute, key_file, print_error};
 use clap::{Args, Subcommand};
 use quorate_node::{
     Config, KekSource,
     clock::{Clock, SystemClock},
-    kek,
     recovery::{self, Dealing, MIN_CONSENT, NewHome, RecoveryError},
 };
 use quorate_rpc::listen_address;
@@ -40,7 +39,7 @@ const PREPARE: &str = r"Examples:
   quorate-node recovery prepare --from /mnt/snapshot --out snapshot.qvol
   quorate-node recovery prepare --home /var/lib/quorate-node --index 3 --name node-3 \
     --endpoint node-3.example.org:7400 --provider Nordlys --home-jurisdiction NO --location DE \
-    --out node-3.qvol";
+    --kek-file /etc/quorate/kek --out node-3.qvol";
 
 const DEAL: &str = "Examples:
   quorate-node recovery deal recovery --home /var/lib/quorate-new --from /var/lib/quorate-node
@@ -81,8 +80,8 @@ pub(crate) struct PrepareArgs {
     /// The address on which to serve metrics over plain HTTP.
     #[arg(long, requires = "home", value_parser = listen_address)]
     metrics_listen: Option<SocketAddr>,
-    /// The new key-encryption key: a file of 32 bytes, made if it is missing. Default: the old one if
-    /// it lies outside its home, and otherwise HOME/kek.
+    /// The new key-encryption key: a file of 32 bytes, made if it is missing. Keep it outside the
+    /// home. This or one of the next two options is required, unless the old key lies outside its home.
     #[arg(long, requires = "home", group = "kek")]
     kek_file: Option<PathBuf>,
     /// A file with a passphrase in place of a key file.
@@ -128,6 +127,7 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
         check_kept(&new.home, new.listen, new.metrics_listen, new.kek.as_ref())?;
     }
     let offer = recovery::prepare(new.as_ref(), &args.from, &args.out).map_err(failure)?;
+    new.iter().try_for_each(check_kek)?;
     if let Some(node) = &offer.node {
         println!("new {}", describe(node));
     }
@@ -136,14 +136,6 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
         println!("{home}: {name}, {} shares, {} log entries", disk.shares, disk.log_length);
     }
     offer.warnings.iter().for_each(warn);
-    if let Some(home) = &args.home
-        && Config::load(home).is_ok_and(|config| kek::lies_in(&config.kek, home))
-    {
-        warn(
-            "the key-encryption key lies in the new home, so a copy of the home opens its shares. To \
-             keep it apart, remove the home and add --kek-file /etc/quorate/kek",
-        );
-    }
     println!("Wrote {}. Give it to an operator for `quorate recovery plan`.", args.out.display());
     if let Some(code) = offer.code {
         println!("{SIGNERS_RELEASE}");
@@ -175,9 +167,27 @@ pub(crate) fn check_kept(
     Err(Failure(text.into(), crate::USAGE))
 }
 
+/// Refuses a named key that a home from an earlier run does not have.
+fn check_kek(new: &NewHome) -> Result<(), Failure> {
+    let home = absolute(&new.home)?;
+    let named = match &new.kek {
+        None => return Ok(()),
+        Some(KekSource::File(file)) => KekSource::File(home.join(file)),
+        Some(other) => other.clone(),
+    };
+    if Config::load(&home).map_err(Failure::from_config)?.kek == named {
+        return Ok(());
+    }
+    Err(Failure::config(format!(
+        "{} is already prepared with another key-encryption key; leave the option out, or name \
+         another home",
+        new.home.display()
+    )))
+}
+
 fn new_home(home: PathBuf, args: &PrepareArgs) -> Result<NewHome, Failure> {
     let kek = match (&args.kek_file, &args.passphrase_file) {
-        (Some(file), _) => Some(KekSource::File(absolute(file)?)),
+        (Some(file), _) => Some(key_file(&home, file)?),
         (None, Some(file)) => Some(KekSource::PassphraseFile(absolute(file)?)),
         (None, None) => args.kek_credential.clone().map(KekSource::Credential),
     };

@@ -32,13 +32,15 @@ use std::path::{Path, PathBuf};
 /// The file that commands read unless another is named.
 pub(crate) const FILE: &str = "cluster.toml";
 
+const PARTIAL: &str = ". A file for only a part of the cluster begins with authoritative = false";
+
 #[derive(Debug, Default, Args)]
 pub(crate) struct Plan {
     /// The file that describes the desired state of the cluster
     #[arg(default_value = FILE)]
     file: PathBuf,
-    /// Exit with 6 if the cluster differs from the file, or if that cannot be ruled out. With
-    /// `authoritative = true` in the file, access and rules that it does not show count too
+    /// Exit with 6 if the cluster differs from the file, or if that cannot be ruled out. Access
+    /// that the file does not show counts too, unless the file has `authoritative = false`
     #[arg(long)]
     check: bool,
     /// Write the file from the running cluster instead; it must not exist
@@ -59,7 +61,10 @@ pub(crate) async fn run(cx: &Context, args: &Plan) -> Result<Option<Report>, Fai
     let source = read(&args.file)?;
     let operator = cx.reading_operator()?;
     let comparison = compare(&operator, &source).await?;
-    let drift = comparison.drift().filter(|_| args.check).map(report::drift);
+    let drift = report::check(&comparison).filter(|_| args.check).map(|drift| {
+        let is_unstated = drift.unlisted > 0 && !comparison.desired.is_authoritative;
+        report::drift(drift) + if is_unstated { PARTIAL } else { "" }
+    });
     let snapshot = comparison.snapshot();
     let replay = Replay::new(snapshot, predict(snapshot, &comparison.plan.steps()));
     let (mut rows, traffic) = review::traffic(Some(&operator), replay).await;

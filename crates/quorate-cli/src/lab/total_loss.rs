@@ -4,7 +4,12 @@
 //! The cluster has one operator, who signs without asking. Never use this on a real one.
 
 use super::local::LocalCluster;
-use crate::{commands::cluster::init::layout::cast, context::Context, error::Failure, time::now};
+use crate::{
+    commands::cluster::init::layout::{cast, trial_kek},
+    context::Context,
+    error::Failure,
+    time::now,
+};
 use quorate_client::{
     Error, Home, Operator,
     backup::{
@@ -170,6 +175,7 @@ fn prepare_successor(cluster: &LocalCluster, node: &NodeEntry) -> Result<PathBuf
         home_jurisdiction: Some(node.home.clone()),
         location: Some(node.location.clone()),
         listen: Some(node.endpoint.as_str().parse().map_err(Failure::new)?),
+        kek: Some(trial_kek()),
         ..NewHome::default()
     };
     let offer = cluster.home(&format!("{}.qvol", node.name));

@@ -35,7 +35,7 @@ pub fn risks() -> impl Iterator<Item = &'static str> + Clone {
 #[serde(default, deny_unknown_fields)]
 pub struct File {
     pub(super) cluster: Option<Word>,
-    pub(super) authoritative: bool,
+    pub(super) authoritative: Option<bool>,
     pub(super) defaults: Defaults,
     pub(super) rules: Rules,
     pub(super) clients: BTreeMap<Word, Word>,

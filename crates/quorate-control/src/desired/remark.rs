@@ -22,7 +22,7 @@ pub enum RemarkKind {
     ByHand,
     /// The comparison lacks evidence, which counts as drift.
     Unknown,
-    /// The cluster has access or a rule that the file omits. It is drift from an authoritative file.
+    /// The cluster has access or a rule that the file omits: [`Desired::must_list`](super::Desired::must_list).
     Unlisted,
     Warning,
 }
@@ -89,6 +89,19 @@ impl Remark {
             "unlisted" => RemarkKind::Unlisted,
             "warnings" => RemarkKind::Warning,
             _ => RemarkKind::ByHand,
+        }
+    }
+
+    /// Returns whether it names something that the file omits, and that gives somebody access. The
+    /// other rules only restrict.
+    pub(super) fn is_unlisted_access(&self) -> bool {
+        match self {
+            Self::Unlisted(Subject::Rule(rule)) => {
+                matches!(rule, RuleName::Mandate(_) | RuleName::Readers)
+            }
+            Self::Unlisted(Subject::Rotation(_)) => false,
+            Self::Unlisted(_) | Self::UnlistedClient(_) => true,
+            _ => false,
         }
     }
 

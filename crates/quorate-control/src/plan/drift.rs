@@ -14,14 +14,22 @@ pub struct Drift {
     pub by_hand: usize,
     pub waiting: usize,
     pub unknown: usize,
-    /// What an authoritative file does not show.
+    /// What the file does not show, and has to.
     pub unlisted: usize,
     /// Signed plans that could still give what the file takes back.
     pub superseded: usize,
 }
 
 impl Plan {
-    /// Returns `None` only if the cluster is known to be as the file states it, and to stay so.
+    /// Adds the access that the file omits to [`Self::drift`], unless the file says that it is partial.
+    #[must_use]
+    pub fn check(&self, snapshot: &Snapshot, desired: &Desired) -> Option<Drift> {
+        let unlisted = self.remarks.iter().filter(|remark| desired.must_list(remark)).count();
+        let drift = Drift { unlisted, ..self.drift(snapshot, desired).unwrap_or_default() };
+        (drift != Drift::default()).then_some(drift)
+    }
+
+    /// Returns `None` only if all that the file states is known to hold, and to stay so.
     #[must_use]
     pub fn drift(&self, snapshot: &Snapshot, desired: &Desired) -> Option<Drift> {
         let count = |kind| self.remarks.iter().filter(|remark| remark.kind() == kind).count();

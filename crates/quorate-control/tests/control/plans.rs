@@ -177,7 +177,7 @@ fn export_leaves_an_empty_plan(rng: &mut Rng, scenario: &Scenario) {
     let mut cluster = scenario.before.clone();
     cluster.enact(&world::decision(rng, &cluster));
     cluster.pass_waits();
-    let text = format!("authoritative = true\n{}", export(&cluster).unwrap());
+    let text = export(&cluster).unwrap();
     let (desired, mut plan) = compare(&cluster, &scenario::parse(&text));
     // A file has one list of grants for all versions of a key, and cannot state that backups are paused.
     plan.items.retain(|item| {

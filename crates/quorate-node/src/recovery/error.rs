@@ -78,6 +78,12 @@ pub enum RecoveryError {
     /// A setting of the new node is neither given nor inherited.
     #[error("the new node needs --{0}, or an old home to take it from: --from")]
     Missing(&'static str),
+    /// The new node's key-encryption key is not named, and no old one lies outside its home.
+    #[error(
+        "name the new node's key-encryption key, outside the home that it protects: --kek-file \
+         /etc/quorate/kek, --passphrase-file FILE or --kek-credential NAME"
+    )]
+    NoKek,
     /// The new home exists with another setting.
     #[error(
         "{0} is already prepared with another --{1}; leave the option out, or name another home"
@@ -127,7 +133,7 @@ impl RecoveryError {
         match self {
             Self::Store(error) => u8::try_from(error.exit_code()).unwrap_or(78),
             Self::Running(_) => quorate_host::TRY_AGAIN,
-            Self::Missing(_) | Self::Nothing | Self::NoConsent => 64,
+            Self::Missing(_) | Self::NoKek | Self::Nothing | Self::NoConsent => 64,
             _ => 78,
         }
     }

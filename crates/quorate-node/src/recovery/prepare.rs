@@ -45,7 +45,7 @@ pub struct NewHome {
     pub listen: Option<SocketAddr>,
     /// The address for metrics.
     pub metrics_listen: Option<SocketAddr>,
-    /// The key-encryption key. It is inherited only if it lies outside the old home.
+    /// The key-encryption key. It is required, unless the old one lies outside its home.
     pub kek: Option<KekSource>,
 }
 
@@ -166,13 +166,13 @@ fn options(new: &NewHome, old: Option<&OldHome>) -> Result<InitOptions, Recovery
         choose(new.provider.as_ref(), entry.map(|e| &e.provider), "provider")?,
         choose(new.home_jurisdiction.as_ref(), entry.map(|e| &e.home), "home-jurisdiction")?,
         choose(new.location.as_ref(), entry.map(|e| &e.location), "location")?,
+        new.kek.clone().or_else(|| outside_kek(old?)).ok_or(RecoveryError::NoKek)?,
     );
     let has_same_endpoint = entry.is_some_and(|entry| entry.endpoint == defaults.endpoint);
     Ok(InitOptions {
         index: choose(new.index.as_ref(), entry.map(|e| &e.index), "index")?,
         listen: new.listen.or(config.filter(|_| has_same_endpoint).map(|config| config.listen)),
         metrics_listen: new.metrics_listen.or(config.and_then(|config| config.metrics_listen)),
-        kek: new.kek.clone().or_else(|| outside_kek(old?)).unwrap_or_else(|| defaults.kek.clone()),
         ..defaults
     })
 }

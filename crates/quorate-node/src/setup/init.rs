@@ -71,7 +71,8 @@ pub struct InitOptions {
 }
 
 impl InitOptions {
-    /// Returns options with a key file inside the home, and 1 as the preferred index.
+    /// Returns options with 1 as the preferred index. A relative path in `kek` begins at the home,
+    /// so that every copy of the home opens its shares.
     #[must_use]
     pub fn new(
         home: impl Into<PathBuf>,
@@ -80,6 +81,7 @@ impl InitOptions {
         provider: ProviderName,
         home_jurisdiction: Jurisdiction,
         location: Jurisdiction,
+        kek: KekSource,
     ) -> Self {
         Self {
             home: home.into(),
@@ -91,7 +93,7 @@ impl InitOptions {
             index: NodeIndex::new(1).expect("1 is not 0"),
             listen: None,
             metrics_listen: None,
-            kek: KekSource::File("kek".into()),
+            kek,
             public_out: None,
         }
     }
@@ -194,6 +196,7 @@ mod tests {
             ProviderName::new("Nordlys Cloud").unwrap(),
             Jurisdiction::new("US").unwrap(),
             Jurisdiction::new("DE").unwrap(),
+            KekSource::File("kek".into()),
         )
     }
 

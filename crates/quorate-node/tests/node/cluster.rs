@@ -159,6 +159,7 @@ fn lay(dir: &Path, i: u16) -> NodeCard {
             provider.parse().unwrap(),
             country.clone(),
             country,
+            quorate_node::KekSource::File("kek".into()),
         )
     };
     init(&options).unwrap()

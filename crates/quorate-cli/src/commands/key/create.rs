@@ -251,8 +251,6 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
             give_between(&operator, &added.orders, &order, demand.as_ref(), &args.order).await?
         }
     };
-    // Only after a success, since programs parse the stderr of a failure as JSON.
-    super::backups::warn_if_paused(&operator).await;
     Ok(match born(fate) {
         Ordered::Pending(text) => Ordered::Pending(text),
         Ordered::Done(key) => Ordered::Done(Created(key)),

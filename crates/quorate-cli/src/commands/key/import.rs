@@ -126,7 +126,6 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
     }
     warn_of_rotation(&order.0.action, args.create.yes)?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
-    super::backups::warn_if_paused(&operator).await;
     let cluster = operator.cluster();
     let identity = operator.identity().public();
     let roster = cluster.roster();

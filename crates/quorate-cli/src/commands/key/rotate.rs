@@ -152,7 +152,6 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
         *text = render::under_access(text, &order, &access);
         text.extend(schedule.map(|_| format!("\n{}", follow_rotation::LATER)));
     }
-    super::backups::warn_if_paused(&operator).await;
     let key = match born(fate) {
         Ordered::Pending(text) => return Ok(Ordered::Pending(text)),
         Ordered::Done(key) => key,

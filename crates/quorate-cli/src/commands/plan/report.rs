@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 
 pub(super) fn report(comparison: &Comparison<'_>, file: &Path, traffic: &[Row]) -> Report {
-    let (plan, snapshot, drift) = (&comparison.plan, comparison.snapshot(), comparison.drift());
+    let (plan, snapshot, drift) = (&comparison.plan, comparison.snapshot(), check(comparison));
     let steps = plan.steps();
     let rows = render::diff::rows(snapshot, &predict(snapshot, &steps));
     let mut lines =
@@ -31,9 +31,7 @@ pub(super) fn report(comparison: &Comparison<'_>, file: &Path, traffic: &[Row]) 
     }
     let texts = |kind| remarks(comparison, kind);
     let mut warnings = texts(RemarkKind::Warning);
-    warnings.extend(
-        texts(RemarkKind::Unlisted).into_iter().filter(|_| !comparison.desired.is_authoritative),
-    );
+    warnings.extend(unlisted(comparison, false));
     let unwanted = plan.unwanted.iter().chain(&plan.postponed);
     let json = json!({
         "changes": rows.iter().map(Row::json).collect::<Value>(), "drift": drift.is_some(),
@@ -44,6 +42,11 @@ pub(super) fn report(comparison: &Comparison<'_>, file: &Path, traffic: &[Row]) 
         "left_alone": left_alone(comparison), "diagnostics": diagnostics(comparison),
     });
     Report::new(lines.join("\n"), json)
+}
+
+/// Returns the reasons for which `plan --check` fails.
+pub(super) fn check(comparison: &Comparison<'_>) -> Option<Drift> {
+    comparison.plan.check(comparison.snapshot(), &comparison.desired)
 }
 
 /// Returns the rows and the JSON of the quick rollbacks. That is `null` if the nodes do not say.
@@ -87,7 +90,6 @@ pub(super) fn diagnostics(comparison: &Comparison<'_>) -> Value {
 
 /// Returns the remarks, and what `apply` does not change or has changed already.
 pub(super) fn notes(comparison: &Comparison<'_>) -> Vec<String> {
-    let unlisted = if comparison.desired.is_authoritative { "UNLISTED" } else { "WARNING" };
     let mut lines = Vec::new();
     for (label, texts, most) in [
         ("UNDOES", remarks(comparison, RemarkKind::Undoes), usize::MAX),
@@ -95,7 +97,8 @@ pub(super) fn notes(comparison: &Comparison<'_>) -> Vec<String> {
         ("BY HAND", remarks(comparison, RemarkKind::ByHand), usize::MAX),
         ("WARNING", remarks(comparison, RemarkKind::Warning), usize::MAX),
         ("UNKNOWN", remarks(comparison, RemarkKind::Unknown), NAMED),
-        (unlisted, remarks(comparison, RemarkKind::Unlisted), NAMED),
+        ("UNLISTED", unlisted(comparison, true), NAMED),
+        ("WARNING", unlisted(comparison, false), NAMED),
         ("WAITING", waiting(comparison).take(NAMED).map(Waiting::line).collect(), NAMED),
     ] {
         lines.extend(shortened(texts, most).iter().map(|text| format!("{label:<9}{text}")));
@@ -192,6 +195,13 @@ fn short_id(plan: &Unfinished) -> String {
 pub(super) fn remarks(comparison: &Comparison<'_>, kind: RemarkKind) -> Vec<String> {
     let remarks = comparison.plan.all_remarks().filter(|remark| remark.kind() == kind);
     remarks.map(|remark| remark.to_string()).collect()
+}
+
+/// Returns what the file omits: either all that makes a check fail, or the rest.
+fn unlisted(comparison: &Comparison<'_>, is_drift: bool) -> Vec<String> {
+    let all = comparison.plan.all_remarks().filter(|remark| remark.kind() == RemarkKind::Unlisted);
+    let chosen = all.filter(|remark| comparison.desired.must_list(remark) == is_drift);
+    chosen.map(|remark| remark.to_string()).collect()
 }
 
 fn waiting<'a>(comparison: &'a Comparison<'_>) -> impl Iterator<Item = &'a Waiting> {

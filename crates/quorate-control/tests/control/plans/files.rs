@@ -63,15 +63,34 @@ fn authoritative_file_must_show_access_and_rules() {
     ] {
         let cluster = cluster(&[tables]);
         assert!(!drifts(&cluster, &authoritative(tables)), "{tables}");
-        assert!(!drifts(
-            &cluster,
-            &parse(&format!("authoritative = true\n{}", export(&cluster).unwrap()))
-        ));
+        assert!(!drifts(&cluster, &parse(&export(&cluster).unwrap())));
         assert!(drifts(&cluster, &authoritative("")) && !drifts(&cluster, &file("")), "{tables}");
         let (_, plan) = compare(&cluster, &authoritative(""));
         assert_eq!((plan.items.len(), plan.remarks), (0, vec![Remark::Unlisted(subject)]));
     }
     assert!(drifts(&cluster(&[]), &parse("authoritative = true")), "it shows no client");
+}
+
+#[test]
+fn check_demands_access_unless_the_file_is_partial() {
+    let fails = |cluster: &Snapshot, file: &Source| {
+        let (desired, plan) = compare(cluster, file);
+        plan.check(cluster, &desired).is_some()
+    };
+    let partial = parse(&format!("authoritative = false\n{}", file("").text));
+    for (tables, is_access) in [
+        ("[keys.k0]\nclients = ['c0']", true),
+        ("[groups.g0]\nmembers = ['c0']", true),
+        ("[rules]\nreaders = ['c0']", true),
+        ("[mandates.'a/']\nclient = 'c0'\nquota = 1", true),
+        ("[rules]\nrefresh_every = '1d'\ncooling_off = '1d'", false),
+    ] {
+        let cluster = cluster(&[tables]);
+        assert_eq!(fails(&cluster, &file("")), is_access, "{tables}");
+        assert!(fails(&cluster, &authoritative("")), "{tables}");
+        assert!(!fails(&cluster, &file(tables)) && !fails(&cluster, &partial), "{tables}");
+    }
+    assert!(fails(&cluster(&[]), &parse("[rules]")), "it shows no client");
 }
 
 #[test]
@@ -245,7 +264,7 @@ fn default_allow_absent_is_compared() {
     let (strict, lax) = (cluster(&["[keys.k0]"]), cluster(&["[keys.k0]\nallow_absent = 1"]));
     assert!(drifts(&strict, &with_default(1, "[keys.k0]")));
     assert!(drifts(&lax, &with_default(0, "[keys.k0]")));
-    assert!(drifts(&lax, &parse(&format!("authoritative = true\n{}", export(&strict).unwrap()))));
+    assert!(drifts(&lax, &parse(&export(&strict).unwrap())));
     assert!(!drifts(&lax, &with_default(1, "[keys.k0]")));
     assert!(!drifts(&strict, &with_default(1, "[keys.k0]\nallow_absent = 0")));
     let narrow = "[keys.k0]\nnodes = ['node-1', 'node-2', 'node-3', 'node-4']";

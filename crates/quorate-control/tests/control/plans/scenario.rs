@@ -168,7 +168,13 @@ fn settle(target: &mut Snapshot, before: &Snapshot) {
 
 /// Exports a cluster, and spells out what an export leaves to omission.
 fn text(target: &Snapshot) -> String {
-    let mut tables: Vec<String> = export(target).unwrap().split("\n\n").map(Into::into).collect();
+    // The file is not authoritative, so that a plan leaves alone what others propose beside it.
+    let exported = export(target)
+        .unwrap()
+        .replace("authoritative = true", "")
+        .replace("# refresh_every = \"30d\"", "refresh_every = \"off\"")
+        .replace("# cooling_off = \"48h\"", "cooling_off = \"off\"");
+    let mut tables: Vec<String> = exported.split("\n\n").map(Into::into).collect();
     let all_nodes = r#"[["node-1", "node-2", "node-3", "node-4", "node-5"]]"#;
     for (title, name, value) in [
         ("[keys.", "disabled", "false"),

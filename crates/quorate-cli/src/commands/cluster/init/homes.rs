@@ -1,8 +1,8 @@
 //! Creates the first roster, and the homes that belong on this machine.
 
 use super::{
-    ClusterInit,
-    layout::{cast, free_ports},
+    ClusterInit, first_file,
+    layout::{cast, free_ports, trial_kek},
 };
 use crate::{
     commands::{cluster::newcomer, party::paper::Page},
@@ -16,6 +16,7 @@ use crate::{
     time::now,
     timing,
 };
+use quorate_board::{Notice, Posting, SignedPosting, posting, refresh};
 use quorate_client::{
     admin::{
         Finding,
@@ -29,8 +30,8 @@ use quorate_crypto::{IdentityKey, MAX_COMMITTEE, hash::Label};
 use quorate_node::init::{InitOptions, init as init_node};
 use quorate_types::{
     Action, Cluster, CoordinatorCard, CoordinatorEntry, Endpoint, Format, Hash, Jurisdiction,
-    NodeCard, NodeEntry, NodeIndex, OperatorEntry, PartyName, ProviderName, Roster, RosterChain,
-    Signed, SignedOrder, SignedRoster,
+    Millis, NodeCard, NodeEntry, NodeIndex, OperatorEntry, PartyName, ProviderName, Roster,
+    RosterChain, Signed, SignedOrder, SignedRoster,
     armor::{self, Title},
     roster::fingerprint,
 };
@@ -66,12 +67,19 @@ pub(crate) fn run(args: &ClusterInit) -> Result<InitReport, Failure> {
     let cluster = roster(args, &founding)?;
     write_homes(args, &founding, &cluster)?;
     write_public(args, &founding, &cluster)?;
+    // Without signed orders for the nodes, the refresh rule has to come with the first `apply`.
+    let has_rule = args.local.is_some() || args.orders_out.is_some() && args.operator.is_empty();
+    let clients = founding.client.iter().map(|(name, key)| (name, key.public()));
+    let first_file = (!has_rule)
+        .then(|| first_file::write(&args.dir, cluster.fingerprint(), args.threshold, clients))
+        .transpose()?;
     let elsewhere = founding.operators.iter().filter(|(_, key)| key.is_none());
     Ok(InitReport {
         args: args.clone(),
         cluster,
         elsewhere: elsewhere.map(|(operator, _)| operator.plain_name()).collect(),
         has_client: founding.client.is_some(),
+        first_file,
         backup: None,
     })
 }
@@ -173,6 +181,7 @@ fn local_node(dir: &Path, index: u16, port: u16) -> Result<NodeEntry, Failure> {
             ProviderName::new(provider).map_err(Failure::new)?,
             place.clone(),
             place,
+            trial_kek(),
         )
     };
     Ok(init_node(&options).map_err(Failure::new)?.entry)
@@ -302,10 +311,14 @@ fn write_public(args: &ClusterInit, founding: &Founding, cluster: &Cluster) -> R
     }
     // Orders go first: a waiting node starts as soon as the roster appears, and then expects them.
     let order = first_order(founding, cluster)?;
+    let rule = refresh_rule(founding, cluster).filter(|_| !args.is_scratch);
     for dir in order_dirs {
         std::fs::create_dir_all(&dir).map_err(|e| Failure::io(dir.display(), &e))?;
         if let Some(order) = &order {
             text_file::write(&dir.join("001-add-client.json"), order)?;
+        }
+        if let Some(rule) = &rule {
+            text_file::write(&dir.join("002-refresh-rule.json"), rule)?;
         }
     }
     if let Some(dir) = args.roster_out.as_deref().and_then(Path::parent) {
@@ -330,6 +343,18 @@ fn first_order(founding: &Founding, cluster: &Cluster) -> Result<Option<String>,
     Ok(Some(armor::write(Title::ORDER, &signed)))
 }
 
+/// The rule that refreshes all shares, if the operators' keys are here to sign it.
+fn refresh_rule(founding: &Founding, cluster: &Cluster) -> Option<String> {
+    local_operator_keys(founding).next()?;
+    let rule = Notice::RefreshRule(refresh::Rule { every: first_file::REFRESH_DAYS * 86_400 });
+    let life = timing::FIRST_ORDERS_DAYS * Millis::DAY;
+    let mut signed = SignedPosting::unsigned(&Posting::new(cluster, now(), life, rule));
+    for key in local_operator_keys(founding) {
+        signed.0.sign(key, Label::SIG_POSTING, cluster.fingerprint());
+    }
+    Some(armor::write(posting::TITLE, &signed))
+}
+
 fn local_operator_keys(founding: &Founding) -> impl Iterator<Item = &IdentityKey> {
     founding.operators.iter().filter_map(|(_, key)| key.as_ref())
 }
@@ -340,6 +365,8 @@ pub(crate) struct InitReport {
     /// The operators whose private keys are elsewhere, and who must complete their own homes.
     elsewhere: Vec<PartyName>,
     has_client: bool,
+    /// The cluster's first `cluster.toml`, unless the nodes get a signed refresh rule.
+    first_file: Option<PathBuf>,
     /// The page with the only operator's key.
     pub(super) backup: Option<Page>,
 }
@@ -388,6 +415,7 @@ impl Render for InitReport {
         if self.has_client {
             lines.push(format!("  quorate --home {dir}/client encrypt --key demo < in > out"));
         }
+        lines.extend(self.first_file.as_deref().map(first_file::next_step));
         lines.extend(findings(Known::from_roster(roster)).iter().map(Finding::line));
         lines.extend(self.backup.as_ref().map(Page::text));
         lines.join("\n")

@@ -1,6 +1,7 @@
-//! The providers, jurisdictions and ports of a cluster on one machine.
+//! The providers, jurisdictions, key files and ports of a cluster on one machine.
 
 use crate::failure::Failure;
+use quorate_node::KekSource;
 use std::{
     io,
     net::{Ipv4Addr, TcpListener, TcpStream},
@@ -35,6 +36,12 @@ pub fn cast(i: usize) -> (String, String) {
     let provider =
         if round == 0 { provider.to_owned() } else { format!("{provider} {}", round + 1) };
     (provider, jurisdiction.to_owned())
+}
+
+/// Returns the key-encryption key of a local node. It lies in the home, since one disk has all
+/// shares of a trial cluster anyway.
+pub(crate) fn trial_kek() -> KekSource {
+    KekSource::File("kek".into())
 }
 
 /// Finds `count` distinct loopback ports on which servers can listen.
