@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 impl Client {
     /// Returns a pinned version (default: the newest) with its pinned state, if an outage is under way.
-    pub(super) fn pin_for_outage(
+    pub(crate) fn pin_for_outage(
         &self,
         name: &KeyName,
         version: Option<KeyVersion>,
