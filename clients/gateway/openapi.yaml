@@ -722,7 +722,7 @@ paths:
       operationId: decryptOaep
       tags:
       - Oaep
-      description: Decrypts with one version. Every ciphertext that does not open gets the same error and message.
+      description: Decrypts with the named version, or any. Every ciphertext that does not open gets the same error and message.
       requestBody:
         content:
           application/json:
@@ -1350,7 +1350,11 @@ components:
           minimum: 0
           maximum: 4294967295
           nullable: true
-          description: '0: the newest. Each version derives other secrets, so name one to outlast a rotation'
+          description: required unless `newest` is set, since each version derives other secrets
+        newest:
+          type: boolean
+          nullable: true
+          description: use the newest version, whose secrets change at every rotation
         claims:
           type: object
           additionalProperties:
@@ -1619,7 +1623,11 @@ components:
           minimum: 0
           maximum: 4294967295
           nullable: true
-          description: '0: the newest'
+          description: required unless `newest` is set
+        newest:
+          type: boolean
+          nullable: true
+          description: as in DeriveRequest
         claims:
           type: object
           additionalProperties:
@@ -2194,7 +2202,7 @@ components:
           minimum: 0
           maximum: 4294967295
           nullable: true
-          description: '0: the newest. No other is tried, so name one to outlast a rotation'
+          description: '0: try the enabled ones, newest first, each as a use. Required with `approval`'
         hash:
           type: string
           nullable: true

@@ -1293,7 +1293,7 @@ type OaepClient interface {
 	GetOaepKey(ctx context.Context, in *GetOaepKeyRequest, opts ...grpc.CallOption) (*GetOaepKeyResponse, error)
 	// Encrypts as anybody can who has the public key. It asks no quorum.
 	EncryptOaep(ctx context.Context, in *EncryptOaepRequest, opts ...grpc.CallOption) (*EncryptResponse, error)
-	// Decrypts with one version. Every ciphertext that does not open gets the same error and message.
+	// Decrypts with the named version, or any. Every ciphertext that does not open gets the same error and message.
 	DecryptOaep(ctx context.Context, in *DecryptOaepRequest, opts ...grpc.CallOption) (*DecryptResponse, error)
 }
 
@@ -1351,7 +1351,7 @@ type OaepServer interface {
 	GetOaepKey(context.Context, *GetOaepKeyRequest) (*GetOaepKeyResponse, error)
 	// Encrypts as anybody can who has the public key. It asks no quorum.
 	EncryptOaep(context.Context, *EncryptOaepRequest) (*EncryptResponse, error)
-	// Decrypts with one version. Every ciphertext that does not open gets the same error and message.
+	// Decrypts with the named version, or any. Every ciphertext that does not open gets the same error and message.
 	DecryptOaep(context.Context, *DecryptOaepRequest) (*DecryptResponse, error)
 	mustEmbedUnimplementedOaepServer()
 }

@@ -175,7 +175,7 @@ export abstract class Calls {
     return this.call({ path: "/v1/encrypt-oaep", request: "EncryptOaepRequest", response: "EncryptResponse" }, request, options);
   }
 
-  /** Decrypts with one version. Every ciphertext that does not open gets the same error and message. */
+  /** Decrypts with the named version, or any. Every ciphertext that does not open gets the same error and message. */
   decryptOaep(request: m.DecryptOaepRequest, options?: CallOptions): Promise<m.DecryptResponse> {
     return this.call({ path: "/v1/decrypt-oaep", request: "DecryptOaepRequest", response: "DecryptResponse" }, request, options);
   }
@@ -333,6 +333,7 @@ export const MESSAGES: Record<string, Record<string, Field>> = {
     input: { type: "bytes", isRequired: true },
     context: { type: "map" },
     version: { type: "uint32" },
+    newest: { type: "boolean" },
     claims: { type: "map" },
     approval: { type: "ApprovalOptions" },
   },
@@ -406,6 +407,7 @@ export const MESSAGES: Record<string, Record<string, Field>> = {
     inputs: { type: "bytes", isList: true, isRequired: true },
     context: { type: "map" },
     version: { type: "uint32" },
+    newest: { type: "boolean" },
     claims: { type: "map" },
     approval: { type: "ApprovalOptions" },
   },

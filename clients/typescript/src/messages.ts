@@ -193,8 +193,10 @@ export interface DeriveRequest {
   input: Uint8Array;
   /** part of the input */
   context?: Record<string, string> | undefined;
-  /** 0: the newest. Each version derives other secrets, so name one to outlast a rotation */
+  /** required unless `newest` is set, since each version derives other secrets */
   version?: number | undefined;
+  /** use the newest version, whose secrets change at every rotation */
+  newest?: boolean | undefined;
   claims?: Record<string, string> | undefined;
   approval?: ApprovalOptions | undefined;
 }
@@ -290,8 +292,10 @@ export interface DeriveBatchRequest {
   key: string;
   inputs: readonly Uint8Array[];
   context?: Record<string, string> | undefined;
-  /** 0: the newest */
+  /** required unless `newest` is set */
   version?: number | undefined;
+  /** as in DeriveRequest */
+  newest?: boolean | undefined;
   claims?: Record<string, string> | undefined;
   approval?: ApprovalOptions | undefined;
 }
@@ -458,7 +462,7 @@ export interface DecryptOaepRequest {
   ciphertext: Uint8Array;
   /** for logs and grants only: the ciphertext is not bound to it */
   context?: Record<string, string> | undefined;
-  /** 0: the newest. No other is tried, so name one to outlast a rotation */
+  /** 0: try the enabled ones, newest first, each as a use. Required with `approval` */
   version?: number | undefined;
   hash?: string | undefined;
   mgfHash?: string | undefined;
