@@ -55,6 +55,8 @@ class Watch:
         self._nodes = 0
         #: The error for which a cluster that answers has not shown the state.
         self._obstacle: QuorateError | None = None
+        #: The last answer's failure to verify, which ends verification. Encryption takes it for an outage.
+        self.lie: QuorateError | None = None
         #: The public keys of the versions that a seal has voided.
         self.void: set[bytes] = set()
 
@@ -65,6 +67,7 @@ class Watch:
             if state.rank < self.state.rank and self._learned > asked:
                 return
             self.state, self._learned, self._obstacle = state.public_part(), time.monotonic(), None
+            self.lie = None
             if not is_confirmed:
                 self._failed = self._now()
                 return
@@ -101,7 +104,8 @@ class Watch:
         age = self._age(ordered)
         has_rested = self._failed is None or self._failed.age(self._clock()) >= RETRY
         # A call that would fail anyway loses nothing by waiting.
-        return age >= LIFETIME or (has_rested and (self._obstacle is not None or age >= OVERDUE))
+        has_failed = self._obstacle is not None or self.lie is not None
+        return age >= LIFETIME or (has_rested and (has_failed or age >= OVERDUE))
 
     def check_knowledge(self, key: Key, ordered: Moment) -> None:
         if key.public_key in self.void:
@@ -155,6 +159,8 @@ class _Guard(Guard):
             self._renew(key)
         if use == "verify" and watch.state.is_retired(key.version):
             raise retired(key)
+        if use == "verify" and watch.lie is not None:
+            raise copy.copy(watch.lie)
         if use == "encrypt" and (refusal := watch.refusal(key.version)) is not None:
             raise refusal
         watch.check_knowledge(key, self._ordered)

@@ -25,7 +25,7 @@ from ._engine import Engine, default_engine, lacks, needs_pure, on_either_engine
 from ._operations import AsyncMandated, _Operations
 from ._outage import Outage
 from ._records import _Records
-from ._session import APPROVAL_LIFE, AskedUse, Session
+from ._session import APPROVAL_LIFE, AskedUse, Session, log
 from ._settings import find_journal, replaced_parts
 from ._versions import Check, Version
 from ._watch import Watches
@@ -438,6 +438,11 @@ class Client(_Records):
                 return
             # Encryption is meant to work in an outage, until the knowledge is too old.
             watch.note_failure(failure if failure.denied else None)
+        except VerificationError as error:
+            # A liar gains no more than by silence, and nodes that lag behind the pin look the same.
+            log.warning("the last known state of %s stands in: %s", key.name, error)
+            watch.note_failure(None)
+            watch.lie = error
         except QuorateError as error:
             watch.note_failure(error)
         else:

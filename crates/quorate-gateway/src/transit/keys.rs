@@ -112,7 +112,14 @@ impl KeyRequest<'_> {
         version: u32,
     ) -> Result<Key, Failure> {
         let key = self.key_version(&entry.key, version).await?;
-        entry.policy.check_writable(key.version())?;
+        // A recovery's hold looks like a soft deletion, and stops no encryption to a public key.
+        let is_held = key.public().purpose == Purpose::Decrypt
+            && entry.policy.is_soft_deleted()
+            && self.backend.may_use_public_key(&key).await?;
+        match is_held {
+            true => entry.policy.check_minimums(key.version())?,
+            false => entry.policy.check_writable(key.version())?,
+        }
         Ok(key)
     }
 

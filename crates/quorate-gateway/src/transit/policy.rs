@@ -120,6 +120,11 @@ impl Policy {
         }
         self.check_live(version)
     }
+
+    /// Does [`Self::check_writable`] as if no version were disabled.
+    pub(super) fn check_minimums(&self, version: KeyVersion) -> Result<(), Failure> {
+        Self { disabled: Disabled::Versions(Vec::new()), ..self.clone() }.check_writable(version)
+    }
 }
 
 /// Returns the value of a tag. A malformed one counts as missing.

@@ -77,7 +77,7 @@ pub(crate) struct Destruction {
 pub(crate) enum Obstacle {
     /// The client is unknown or revoked, the key is another tenant's, or the servers are too old.
     Denied,
-    /// The answer or its pin did not verify, with this error.
+    /// Its pin cannot be read or written, with this error.
     Unverified(String),
 }
 
@@ -141,8 +141,8 @@ impl Watch {
                 return Err(Error::party("the cluster", Fault::denied(text)));
             }
             Some(Obstacle::Unverified(error)) => {
-                let offence = format!("has shown no valid state of key {name}: {error}");
-                return Err(Error::coordinator("the cluster", offence));
+                let offence = format!("of the state of key {name} is unusable: {error}");
+                return Err(Error::coordinator("the pin file", offence));
             }
             None => {}
         }

@@ -181,6 +181,10 @@ impl Inner {
             error if error.is_denied() => watch.note_obstacle(Obstacle::Denied),
             // Encryption is meant to work in an outage, until the knowledge is too old.
             Error::Party { .. } => {}
+            // A liar gains no more than by silence, and nodes that lag behind the pin look the same.
+            error @ Error::Verification { .. } => {
+                tracing::warn!(target: "quorate_client::trust::watches", key = %watch.name, %error, "the last known state of a key stands in");
+            }
             error => watch.note_obstacle(Obstacle::Unverified(error.to_string())),
         }
         watch.rest(STATE_RETRY);

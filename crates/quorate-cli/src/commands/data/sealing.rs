@@ -67,6 +67,10 @@ pub(super) async fn check_key(
     match state {
         // The handle decides in an outage and without a grant.
         Ok(_) | Err(Error::Party { .. } | Error::NoQuorum { .. }) => key.check_encryption()?,
+        Err(error @ Error::Verification { .. }) => {
+            key.check_encryption()?;
+            eprintln!("warning: the last known state of {name} stands in: {error}");
+        }
         Err(error) => return Err(error.into()),
     }
     if key.is_held() {
