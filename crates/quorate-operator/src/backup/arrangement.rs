@@ -61,4 +61,77 @@ impl Backups<'_> {
         }
     }
 
- 
+    /// Reads the registers of however many nodes answer.
+    pub(super) async fn partial_arrangement(&self) -> Result<Arrangement, Error> {
+        let registers = self.operator.registers().await?;
+        Ok(Arrangement { cluster: self.operator.cluster(), registers })
+    }
+}
+
+impl Arrangement {
+    /// Returns the newest backup order, which is the only one that nodes may obey.
+    #[must_use]
+    pub fn newest(&self) -> Option<&VerifiedDecree> {
+        self.registers.papers.newest_backup()
+    }
+
+    /// Returns the content of that order.
+    #[must_use]
+    pub fn order(&self) -> Option<&BackupOrder> {
+        self.newest()?.backup()
+    }
+
+    /// Returns the generation that the newest order names.
+    #[must_use]
+    pub fn current(&self) -> Option<&GenerationAccount> {
+        self.registers.papers.generation(&self.order()?.generation.as_ref()?.hash())
+    }
+
+    /// Returns the other generations of which `k` seeds may still exist, oldest first.
+    #[must_use]
+    pub fn lingering(&self) -> Vec<&GenerationAccount> {
+        let current = self.current().map(|account| &account.generation);
+        let mut accounts = self.registers.papers.generations();
+        accounts.retain(|account| Some(&account.generation) != current && !account.has_ended());
+        accounts
+    }
+
+    /// Returns whether nodes deal to custodians.
+    #[must_use]
+    pub fn state(&self) -> BackupState {
+        let Some(newest) = self.newest().filter(|_| self.current().is_some()) else {
+            return BackupState::Off;
+        };
+        if 2 * self.obeying().len() > self.registers.by.len() {
+            return BackupState::On;
+        }
+        BackupState::Paused(
+            Pause::from_rosters(&self.cluster, newest).unwrap_or(Pause::Undelivered),
+        )
+    }
+
+    /// Returns the nodes that obey the newest order.
+    #[must_use]
+    pub fn obeying(&self) -> Vec<NodeIndex> {
+        self.newest().map_or_else(Vec::new, |newest| self.registers.obeying(&newest.hash()))
+    }
+
+    /// Returns the nodes that have sent no register, each with the unsigned reason.
+    #[must_use]
+    pub fn silent(&self) -> Vec<Missing> {
+        let silent = self.registers.silent.iter();
+        silent.map(|(node, fault)| self.missing(*node, Some(fault))).collect()
+    }
+
+    /// Describes a node that lacks a paper.
+    pub(super) fn missing(&self, node: NodeIndex, fault: Option<&Fault>) -> Missing {
+        let reason = match fault {
+            Some(fault) if fault.kind == FaultKind::Unimplemented => {
+                "runs an earlier release without backups, or the coordinator does".to_owned()
+            }
+            Some(fault) => one_line(&fault.to_string()),
+            None => "has not signed for it".to_owned(),
+        };
+        Missing { node: NodeRef::from_roster(self.cluster.roster(), node), reason }
+    }
+}
