@@ -42,7 +42,9 @@ class Doors:
         port = free_port()
         flags = ("--listen", f"127.0.0.1:{port}", "--credentials-file", self.launch.path / "credentials")
         naming = ("--key-prefix", self.prefix, "--account=111122223333", "--region=eu-west-1")
-        return self.launch.gateway("aws-kms", *flags, *naming, f"--key-manager={manager}", *options, endpoint=port)
+        return self.launch.gateway(
+            "aws-kms", *flags, *naming, f"--key-manager={manager}", *options, endpoint=port
+        )
 
 
 def connect(server: Server, profile: str = "default") -> Any:

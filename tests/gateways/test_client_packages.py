@@ -40,7 +40,11 @@ def gateways(module_launch: Launcher, cluster: Cluster, curve_keys: None, rsa_ke
     module_launch.gateway("api", "--socket", socket, endpoint=socket)
     aging = free_port()
     module_launch.gateway(
-        "api", f"--listen=127.0.0.1:{aging}", "--allow-anonymous", "--max-connection-age-seconds=1", endpoint=aging
+        "api",
+        f"--listen=127.0.0.1:{aging}",
+        "--allow-anonymous",
+        "--max-connection-age-seconds=1",
+        endpoint=aging,
     )
     return {
         **keys,

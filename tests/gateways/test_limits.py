@@ -119,7 +119,9 @@ def test_equal_kms_calls_pass_only_briefly(launch: Launcher) -> None:
 
 def test_one_address_cannot_take_all_connections(launch: Launcher) -> None:
     port = free_port()
-    launch.gateway("api", "--allow-anonymous", f"--listen=localhost:{port}", "--connections-per-address=1", endpoint=port)
+    launch.gateway(
+        "api", "--allow-anonymous", f"--listen=localhost:{port}", "--connections-per-address=1", endpoint=port
+    )
 
     def is_served(source: str) -> bool:
         with connect(port, source) as connection, contextlib.suppress(ConnectionError):
@@ -134,7 +136,9 @@ def test_one_address_cannot_take_all_connections(launch: Launcher) -> None:
 
 def test_requests_in_progress_share_bounded_memory(cluster: Cluster, launch: Launcher) -> None:
     port = free_port()
-    launch.gateway("api", "--allow-anonymous", f"--listen=127.0.0.1:{port}", "--request-memory-mib=1", endpoint=port)
+    launch.gateway(
+        "api", "--allow-anonymous", f"--listen=127.0.0.1:{port}", "--request-memory-mib=1", endpoint=port
+    )
     url = f"http://127.0.0.1:{port}/v1"
     with contextlib.ExitStack() as stalled, grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
         # Each counts 16 KiB and its head, so 63 fill a MiB. The interim response shows that it counts.

@@ -52,7 +52,9 @@ def test_gateway_starts_while_the_cluster_is_away(launch: Launcher, cluster: Clu
 def test_direct_gateway_sees_nodes_and_keys(launch: Launcher, cluster: Cluster) -> None:
     key = cluster.create_key()
     port = free_port()
-    server = launch.gateway("api", "--direct", "--allow-anonymous", "--listen", f"127.0.0.1:{port}", endpoint=port)
+    server = launch.gateway(
+        "api", "--direct", "--allow-anonymous", "--listen", f"127.0.0.1:{port}", endpoint=port
+    )
     eventually(lambda: "all nodes serve" in server.log())
     assert json.loads(curl("-XPOST", f"127.0.0.1:{port}/v1/list-keys"))["names"].count(key) == 1
 
@@ -136,7 +138,14 @@ def test_last_client_ends_with_its_file(launch: Launcher) -> None:
     listed = write_secret(launch.path / "listed.pem", client.read_bytes())
     tls = ("--tls-cert", key, "--tls-key", key, "--tls-client-cert", listed)
     launch.gateway("api", "--listen", f"127.0.0.1:{port}", *tls, endpoint=port)
-    request = ("--cacert", authority.path, "--cert", client, "-XPOST", f"https://127.0.0.1:{port}/v1/list-keys")
+    request = (
+        "--cacert",
+        authority.path,
+        "--cert",
+        client,
+        "-XPOST",
+        f"https://127.0.0.1:{port}/v1/list-keys",
+    )
     assert "names" in curl(*request)
     write_secret(listed, "")
     # The last valid file serves for a minute.

@@ -125,7 +125,10 @@ def test_every_door_looks_again_before_refusing(
 @pytest.mark.large
 def test_transit_replica_follows_a_recreated_key(launch: Launcher, cluster: Cluster) -> None:
     prefix = f"--key-prefix={cluster.give_mandate()}"
-    first, second = start_gateway(launch, prefix, MANAGER), start_transit(launch, cluster.home, prefix, MANAGER)
+    first, second = (
+        start_gateway(launch, prefix, MANAGER),
+        start_transit(launch, cluster.home, prefix, MANAGER),
+    )
 
     def recreate() -> None:
         first.write("keys/k/config", deletion_allowed=True)
@@ -246,7 +249,9 @@ def test_full_disk_stops_only_a_journal(launch: Launcher, cluster: Cluster, full
     journal = launch.path / "journal"
     flags = (f"--listen=127.0.0.1:{port}", f"--metrics-listen=127.0.0.1:{probes}", "--refresh-ms=250")
     folders = ("--home", cluster.home, "--state", disk, "--journal", journal)
-    server = launch.server(*wrapper, BIN / "quorate-gateway", "api", "--allow-anonymous", *flags, *folders, endpoint=probes)
+    server = launch.server(
+        *wrapper, BIN / "quorate-gateway", "api", "--allow-anonymous", *flags, *folders, endpoint=probes
+    )
 
     def call(path: str, **body: str) -> requests.Response:
         return requests.post(f"http://127.0.0.1:{port}/v1/{path}", json=body, timeout=PATIENCE)

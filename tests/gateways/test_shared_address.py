@@ -127,7 +127,14 @@ def test_removed_coordinator_is_passed_by(pair: Pair, launch: Launcher) -> None:
 
     # The gateway's connection is to the coordinator that leaves.
     with balancer(pair.second, pair.first) as address:
-        launch.gateway("api", address, "--allow-anonymous", "--refresh-ms=60000", f"--listen=127.0.0.1:{port}", endpoint=port)
+        launch.gateway(
+            "api",
+            address,
+            "--allow-anonymous",
+            "--refresh-ms=60000",
+            f"--listen=127.0.0.1:{port}",
+            endpoint=port,
+        )
         eventually(decrypt)
         pair.operator("cluster", "coordinator", "remove", "coordinator-2", "--yes")
         decrypt()

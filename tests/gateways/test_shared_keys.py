@@ -22,7 +22,9 @@ def transit(module_launch: Launcher) -> Transit:
 @pytest.fixture(scope="module")
 def api(module_launch: Launcher) -> Api:
     port = free_port()
-    module_launch.gateway("api", "--allow-anonymous", f"--listen=127.0.0.1:{port}", "--refresh-ms=500", endpoint=port)
+    module_launch.gateway(
+        "api", "--allow-anonymous", f"--listen=127.0.0.1:{port}", "--refresh-ms=500", endpoint=port
+    )
     url = f"http://127.0.0.1:{port}/v1"
     return lambda call, **body: requests.post(f"{url}/{call}", json=body, timeout=PATIENCE).json()
 

@@ -353,7 +353,9 @@ def test_database_is_followed_through_its_troubles(
         several = url.replace("@", hosts) + "&connect_timeout=2&target_session_attrs=primary"
         assert b"has a store already" in store(cluster, "create", several, "--store-key", WRAP).stdout
     url = url.replace(str(postgres.password), str(password))
-    transit = start_gateway(launch, "--store", f"{url}&target_session_attrs=any", "--kv-key", WRAP, "--state", launch.path)
+    transit = start_gateway(
+        launch, "--store", f"{url}&target_session_attrs=any", "--kv-key", WRAP, "--state", launch.path
+    )
     assert "password authentication failed" in transit.request("GET", "/kv/a").text
     write_secret(password, PASSWORD)
     transit.write("/kv/a", key="value")

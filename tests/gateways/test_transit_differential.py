@@ -32,7 +32,9 @@ def send(server: Transit, side: int, request: Request) -> Answer:
 
 def start_servers(cluster: Cluster, launch: Launcher) -> tuple[Transit, Transit]:
     store = ("--store", launch.path / "store", "--create-store", "--kv-key", cluster.create_key("wrap"))
-    gateway = start_gateway(launch, *store, "--key-prefix", cluster.give_mandate(), "--key-manager=gateway=transit")
+    gateway = start_gateway(
+        launch, *store, "--key-prefix", cluster.give_mandate(), "--key-manager=gateway=transit"
+    )
     vault = start_vault(launch, "vault")
     initialize_vault(vault)
     for server in (gateway, vault):

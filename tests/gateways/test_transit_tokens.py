@@ -165,14 +165,18 @@ def use_new_home(launch: Launcher, name: str) -> None:
 
 def first_format(age: int) -> str:
     head = f"qrt1:web:{int((time.time() - age) * 1000)}:"
-    return head + hmac.new(ROLE["secret_id"].encode(), (head + ROLE["role_id"]).encode(), "sha256").hexdigest()
+    return (
+        head + hmac.new(ROLE["secret_id"].encode(), (head + ROLE["role_id"]).encode(), "sha256").hexdigest()
+    )
 
 
 def without_store(number: int) -> str:
     """Returns a periodic token as 0.1.4 has issued it."""
     origin = {"method": "approle", "name": "web", "path": "approle"}
     terms = {"ttl": DAY, "max_ttl": 0, "is_periodic": True, "is_renewable": True}
-    head = "qrt2." + encode({"origin": origin, "id": number, "issued_at": int(time.time() * 1000), "terms": terms})
+    head = "qrt2." + encode(
+        {"origin": origin, "id": number, "issued_at": int(time.time() * 1000), "terms": terms}
+    )
     secret = f"{ROLE['secret_id']} {ROLE['role_id']}"
     return f"{head}.{hmac.new(secret.encode(), head.encode(), 'sha256').hexdigest()}"
 

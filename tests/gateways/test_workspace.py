@@ -314,7 +314,9 @@ def test_documents_move_between_two_services(cluster: Cluster, launch: Launcher,
     third = IdentityProvider("", "kacls-migration")
     with third.serving() as third.issuer:
         new_urls = (f"http://127.0.0.1:{port}/v1", third.issuer)
-        old = KeyService(launch, door.key, extra=OPEN_EU + "".join(f"[[migrate_to]]\nurl = '{u}'\n" for u in new_urls))
+        old = KeyService(
+            launch, door.key, extra=OPEN_EU + "".join(f"[[migrate_to]]\nurl = '{u}'\n" for u in new_urls)
+        )
         # The door answers 401 to a service that it does not list, and nothing listens at the last URL.
         old_urls = (old.url, door.url, f"http://127.0.0.1:{free_port()}")
         listed = OPEN_EU + "".join(f"[[migrate_from]]\nurl = '{url}'\n" for url in old_urls)
