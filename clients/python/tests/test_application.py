@@ -131,7 +131,7 @@ def test_command_requires_a_key(cluster: RealCluster, records: bytes) -> None:
         return done.returncode, done.stdout
 
     assert run("decrypt", "--key=rows") == (0, SECRET)
-    assert run("decrypt", "--key=demo") == (5, b"")
+    assert run("decrypt", "--key=demo") == run("decrypt", "--require-key=demo") == (5, b"")
     assert run("reencrypt", "--key=demo", "--require-key=demo") == (5, b"")
 
 

@@ -107,7 +107,7 @@ fn commands_refuse_other_keys() {
     );
     let other = "belongs to key inbox, not to records";
     fails(&cluster, "client decrypt --key records inbox.qrt", 5, other);
-    fails(&cluster, "client decrypt --key tenant inbox.qrt", 5, other);
+    fails(&cluster, "client decrypt --require-key tenant inbox.qrt", 5, other);
     fails(
         &cluster,
         "client reencrypt --require-key tenant --key tenant inbox.qrt --out x",

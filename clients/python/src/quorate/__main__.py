@@ -55,7 +55,7 @@ def _parser() -> argparse.ArgumentParser:
         if name != "verify":
             command.add_argument("--context", action="append", default=[], metavar="NAME=VALUE")
         if name == "decrypt":
-            command.add_argument("--key", help="refuse a ciphertext of another key")
+            command.add_argument("--key", "--require-key", help="refuse a ciphertext of another key")
         else:
             command.add_argument("--key", required=True, help="the key's name")
         if name == "reencrypt":

@@ -168,7 +168,7 @@ pub(crate) struct Decrypt {
 }
 
 #[derive(Debug, Default, Args)]
-#[command(mut_arg("key", |key| key.help(REQUIRED_KEY)))]
+#[command(mut_arg("key", |key| key.help(REQUIRED_KEY).visible_alias("require-key")))]
 pub(crate) struct Ciphertext {
     #[command(flatten)]
     pub(crate) crypt: Crypt,
