@@ -57,6 +57,17 @@ test("cleartext avoids the runtime's proxy", async (t) => {
   assert(proxied.every(({ mock }) => mock.callCount() === 0));
 });
 
+test("in Bun, the gateway replaces the proxy", async (t) => {
+  globalThis.Bun = {};
+  t.after(() => delete globalThis.Bun);
+  const { mock } = t.mock.method(globalThis, "fetch", async () => Response.json({ names: [] }));
+  const client = new Client("http://127.0.0.1:1");
+  await client.listKeys();
+  await client.encryptStream({ key: "a" }, [bytes]).next();
+  const proxies = mock.calls.map((call) => call.arguments[1].proxy);
+  assert.deepEqual(proxies, ["http://127.0.0.1:1", "http://127.0.0.1:1"]);
+});
+
 test("unclear settings are refused", () => {
   const withSecrets = ["https://a:s3cret@localhost", "https://localhost/s3cret", "https://localhost?s3cret"];
   for (const address of [undefined, "localhost:1", "unix:", "ftp://localhost", "https://", ...withSecrets]) {
