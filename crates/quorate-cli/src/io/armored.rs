@@ -10,7 +10,7 @@ use super::{
     input::Origin,
     text_stream::Utf8,
 };
-use crate::failure::Failure;
+use crate::{error, failure::Failure};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_types::armor::Title;
 use std::{
@@ -161,19 +161,19 @@ impl Write for Sealed {
 /// # Errors
 /// Fails on a read error.
 pub fn unarmored(from: impl Read + Send + 'static) -> Result<Box<dyn Read + Send>, Failure> {
-    unarmored_from(from, Origin::Elsewhere)
+    Ok(unarmored_from(from, Origin::Elsewhere)?)
 }
 
 /// As [`unarmored`]. Reading also fails with a [`Surplus`] if the output would replace other text.
 pub(crate) fn unarmored_from(
     mut from: impl Read + Send + 'static,
     origin: Origin,
-) -> Result<Box<dyn Read + Send>, Failure> {
-    let failed = |error| Failure::io("input", &error);
+) -> Result<Box<dyn Read + Send>, error::Failure> {
+    let failed = |error| error::Failure::io("input", &error);
     let mut start = Vec::new();
     (&mut from).take(SIGNATURE).read_to_end(&mut start).map_err(failed)?;
     if let Some(kind) = foreign_format(&start) {
-        return Err(Failure::invalid_ciphertext(format!("the input is {kind}")));
+        return Err(error::Failure::invalid_ciphertext(format!("the input is {kind}")));
     }
     // Put the inspected bytes back in front, since a pipe cannot be rewound.
     open(Utf8::new(io::Cursor::new(start).chain(from)), origin).map_err(failed)
