@@ -32,15 +32,10 @@ class Side:
     def with_mandate(self) -> Side:
         if self.mandated is None:
             return self
-        return Side(
-            self.name, self.mandated, self.servers | {"gateway": [self.mandated.server]}
-        )
+        return Side(self.name, self.mandated, self.servers | {"gateway": [self.mandated.server]})
 
     def processor_seconds(self) -> dict[str, float]:
-        return {
-            role: sum(map(_processor_seconds, servers))
-            for role, servers in self.servers.items()
-        }
+        return {role: sum(map(_processor_seconds, servers)) for role, servers in self.servers.items()}
 
 
 def _processor_seconds(server: Server) -> float:
@@ -52,9 +47,7 @@ def _processor_seconds(server: Server) -> float:
 def megabytes(server: Server) -> int:
     """Returns the resident memory."""
     assert server.process
-    found = re.search(
-        r"VmRSS:\s*(\d+)", Path(f"/proc/{server.process.pid}/status").read_text()
-    )
+    found = re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{server.process.pid}/status").read_text())
     assert found, f"{server.command} has exited: {server.log()[-3000:]}"
     return int(found[1]) // 1000
 
@@ -64,9 +57,7 @@ def new_launcher(programs: Path = BIN) -> Iterator[Launcher]:
     """Lays out five nodes with a threshold of three, and starts nothing."""
     with tempfile.TemporaryDirectory(prefix="quorate-") as path:
         with mock.patch("harness.BIN", programs):
-            launch = Launcher(
-                Cluster(Path(path) / "cluster", nodes=5, threshold=3), Path(path)
-            )
+            launch = Launcher(Cluster(Path(path) / "cluster", nodes=5, threshold=3), Path(path))
         try:
             yield launch
         finally:
@@ -78,37 +69,21 @@ def start_vault(launch: Launcher) -> Side:
     port, peers = free_port(), free_port()
     (launch.path / "raft").mkdir()
     config = launch.path / "vault.json"
-    listener = {
-        "address": f"127.0.0.1:{port}",
-        "cluster_address": f"127.0.0.1:{peers}",
-        "tls_disable": True,
-    }
+    listener = {"address": f"127.0.0.1:{port}", "cluster_address": f"127.0.0.1:{peers}", "tls_disable": True}
     settings = {
-        "storage": {
-            "raft": {"path": str(launch.path / "raft"), "performance_multiplier": "1"}
-        },
+        "storage": {"raft": {"path": str(launch.path / "raft"), "performance_multiplier": "1"}},
         "listener": [{"tcp": listener}],
         "api_addr": f"http://127.0.0.1:{port}",
         "cluster_addr": f"https://127.0.0.1:{peers}",
         "disable_mlock": True,
     }
     config.write_text(json.dumps(settings))
-    vault = Transit(
-        launch.server(program("vault"), "server", f"-config={config}", endpoint=port)
-    )
-    secrets = vault.request(
-        "PUT", "/sys/init", {"secret_shares": 1, "secret_threshold": 1}
-    ).json()
+    vault = Transit(launch.server(program("vault"), "server", f"-config={config}", endpoint=port))
+    secrets = vault.request("PUT", "/sys/init", {"secret_shares": 1, "secret_threshold": 1}).json()
     vault.request("PUT", "/sys/unseal", {"key": secrets["keys"][0]}).raise_for_status()
     eventually(lambda: vault.request("GET", "/sys/health").status_code == 200)
-    vault.request(
-        "PUT", "/auth/token/create", {"id": TOKEN}, secrets["root_token"]
-    ).raise_for_status()
-    vault.write(
-        "/sys/audit/file",
-        type="file",
-        options={"file_path": str(launch.path / "audit.log")},
-    )
+    vault.request("PUT", "/auth/token/create", {"id": TOKEN}, secrets["root_token"]).raise_for_status()
+    vault.write("/sys/audit/file", type="file", options={"file_path": str(launch.path / "audit.log")})
     vault.write("/sys/mounts/transit", type="transit")
     vault.write("keys/cipher")
     vault.write("keys/records", derived=True)
@@ -116,9 +91,7 @@ def start_vault(launch: Launcher) -> Side:
     return Side("Vault", vault, {"Vault": [vault.server]})
 
 
-def start_quorate(
-    launch: Launcher, purpose: str, name: str = "Quorate", programs: Path = BIN
-) -> Side:
+def start_quorate(launch: Launcher, purpose: str, name: str = "Quorate", programs: Path = BIN) -> Side:
     cluster = launch.cluster
     with mock.patch("harness.BIN", programs):
         cluster.start()
@@ -127,14 +100,8 @@ def start_quorate(
         cluster.create_key("sign", "signer")
         gateway = start_gateway(launch)
         mandated = start_gateway(
-            launch,
-            f"--key-prefix={cluster.give_mandate(quota=QUOTA)}",
-            "--key-manager=gateway=transit",
+            launch, f"--key-prefix={cluster.give_mandate(quota=QUOTA)}", "--key-manager=gateway=transit"
         )
     nodes = list(cluster.nodes.values())
-    servers = {
-        "gateway": [gateway.server],
-        "coordinator": [cluster.coordinator],
-        "nodes": nodes,
-    }
+    servers = {"gateway": [gateway.server], "coordinator": [cluster.coordinator], "nodes": nodes}
     return Side(name, gateway, servers, mandated)

@@ -29,26 +29,14 @@ def start_door(cluster: Cluster, door: str) -> int:
     """Runs a gateway with this door and its flags as `gateway-PORT`, and returns the port."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port: int = probe.getsockname()[1]
-    cluster.spawn(
-        f"gateway-{port}",
-        f"quorate-gateway {door} --home c/client --listen 127.0.0.1:{port}",
-    )
+    cluster.spawn(f"gateway-{port}", f"quorate-gateway {door} --home c/client --listen 127.0.0.1:{port}")
     log = cluster.folder / f"gateway-{port}.log"
-    until(
-        lambda: re.search("^ready", log.read_text(), re.M),
-        60,
-        "the gateway starts",
-        pause=0.02,
-    )
+    until(lambda: re.search("^ready", log.read_text(), re.M), 60, "the gateway starts", pause=0.02)
     return port
 
 
-def post_json(
-    port: int, path: str, body: object, headers: Mapping[str, str] | None = None
-) -> Any:
-    with contextlib.closing(
-        http.client.HTTPConnection("127.0.0.1", port, timeout=150)
-    ) as line:
+def post_json(port: int, path: str, body: object, headers: Mapping[str, str] | None = None) -> Any:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=150)) as line:
         try:
             line.request("POST", path, json.dumps(body), headers or {})
             reply = line.getresponse()
@@ -69,9 +57,7 @@ class Gateway:
             token.touch(0o600)
             token.write_text(secrets.token_hex(32))
         self._token = token.read_text()
-        mandate = (
-            f" --key-prefix {prefix} --key-manager gateway=transit" if prefix else ""
-        )
+        mandate = f" --key-prefix {prefix} --key-manager gateway=transit" if prefix else ""
         self._port = start_door(cluster, f"transit --token-file token{mandate}")
         self._cluster, self.name = cluster, f"gateway-{self._port}"
 
@@ -79,24 +65,16 @@ class Gateway:
         self._cluster.stop(self.name, how=signal.SIGKILL)
 
     def post(self, path: str, **body: object) -> Any:
-        return post_json(
-            self._port, f"/v1/transit/{path}", body, {"X-Vault-Token": self._token}
-        ).get("data")
+        return post_json(self._port, f"/v1/transit/{path}", body, {"X-Vault-Token": self._token}).get("data")
 
-    def batch(
-        self, path: str, items: Sequence[Mapping[str, str]]
-    ) -> list[dict[str, str]]:
-        results: list[dict[str, str]] = self.post(path, batch_input=items)[
-            "batch_results"
-        ]
+    def batch(self, path: str, items: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:
+        results: list[dict[str, str]] = self.post(path, batch_input=items)["batch_results"]
         if errors := [result["error"] for result in results if result.get("error")]:
             raise Failed(f"{len(errors)} items: {errors[0]}")
         return results
 
     def encrypt(self, key: str, data: bytes = SECRET, **more: object) -> str:
-        return str(
-            self.post(f"encrypt/{key}", plaintext=b64(data), **more)["ciphertext"]
-        )
+        return str(self.post(f"encrypt/{key}", plaintext=b64(data), **more)["ciphertext"])
 
     def decrypt(self, key: str, ciphertext: str, data: bytes = SECRET) -> bool:
         if self.post(f"decrypt/{key}", ciphertext=ciphertext)["plaintext"] != b64(data):
@@ -112,9 +90,7 @@ class Gateway:
             nonlocal served, failed
             text = json.dumps(body)
             head = f"Host: localhost\r\nX-Vault-Token: {self._token}\r\nContent-Length: {len(text)}"
-            request = (
-                f"POST /v1/transit/{path} HTTP/1.1\r\n{head}\r\n\r\n{text}".encode()
-            )
+            request = f"POST /v1/transit/{path} HTTP/1.1\r\n{head}\r\n\r\n{text}".encode()
             reader, writer = await asyncio.open_connection("127.0.0.1", self._port)
             while True:
                 writer.write(request)

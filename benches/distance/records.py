@@ -32,9 +32,7 @@ def records(cluster: Cluster, report: Report, count: int = 100) -> None:
 
     def seal(key: str) -> Record:
         plaintext = os.urandom(32)
-        ciphertext = cluster.client(
-            f"encrypt --key {key} --context record=of-{key}", plaintext
-        )
+        ciphertext = cluster.client(f"encrypt --key {key} --context record=of-{key}", plaintext)
         return Record(plaintext, {"record": f"of-{key}"}, ciphertext)
 
     page = together(seal, keys, 4)
@@ -46,35 +44,21 @@ def records(cluster: Cluster, report: Report, count: int = 100) -> None:
         # A failure shows at once here, where `warm_up` would repeat the call.
         open_page()
         warm_up(open_page)
-        report.trips(
-            f"{count} records of {count} keys, {what}",
-            each_turn(open_page),
-            CALLS,
-            PAGE,
-            median,
-        )
+        report.trips(f"{count} records of {count} keys, {what}", each_turn(open_page), CALLS, PAGE, median)
 
 
 def _in_rust(cluster: Cluster, page: list[Record]) -> Action:
     # The driver ends with its input, and so with this process.
     command = ["quorate-conformance-driver", "c/client"]
-    driver = subprocess.Popen(
-        command, cwd=cluster.folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE
-    )  # noqa: S603
-    items = [
-        {"data": b64(record.ciphertext), "context": record.context} for record in page
-    ]
+    driver = subprocess.Popen(command, cwd=cluster.folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE)  # noqa: S603
+    items = [{"data": b64(record.ciphertext), "context": record.context} for record in page]
 
     def open_page() -> None:
         assert driver.stdin
         assert driver.stdout
-        driver.stdin.write(
-            json.dumps({"call": "decrypt_each", "items": items}).encode() + b"\n"
-        )
+        driver.stdin.write(json.dumps({"call": "decrypt_each", "items": items}).encode() + b"\n")
         driver.stdin.flush()
-        for record, result in zip(
-            page, json.loads(driver.stdout.readline())["items"], strict=True
-        ):
+        for record, result in zip(page, json.loads(driver.stdout.readline())["items"], strict=True):
             if result.get("data") != b64(record.plaintext):
                 raise Failed(f"{record.context}: {result}")
 
@@ -83,10 +67,7 @@ def _in_rust(cluster: Cluster, page: list[Record]) -> Action:
 
 def _through_gateway(cluster: Cluster, page: list[Record]) -> Action:
     port = start_door(cluster, "api --allow-anonymous")
-    items = [
-        {"ciphertext": b64(record.ciphertext), "context": record.context}
-        for record in page
-    ]
+    items = [{"ciphertext": b64(record.ciphertext), "context": record.context} for record in page]
 
     def open_page() -> None:
         results = post_json(port, "/v1/decrypt-each", {"items": items})["results"]

@@ -63,7 +63,8 @@ class Skewed:
         run(BIN / "quorate-gateway", "aws-credentials", "--name=a", f"--credentials-file={launch.path}/aws")
         config.write_text(
             f"metrics_listen = '127.0.0.1:{self.metrics}'\nrefresh_ms = 200\ntimeout_ms = 30000\n"
-            f"[api]\nlisten = '127.0.0.1:{self.api}'\nallow_anonymous = true\nmax_connection_age_seconds = 0\n"
+            f"[api]\nlisten = '127.0.0.1:{self.api}'\nallow_anonymous = true\n"
+            "max_connection_age_seconds = 0\n"
             f"[aws-kms]\nlisten = '127.0.0.1:{self.aws}'\ncredentials_file = 'aws'\n"
             f"[kms2]\nsocket = 'kms.sock'\nkey = '{key}'\n"
         )
