@@ -100,7 +100,7 @@ impl fmt::Display for Culprit {
 #[derive(Debug, Error)]
 pub enum Error {
     /// Nodes signed refusals, and too few others remain for a quorum. Without nodes, the client itself
-    /// has refused to encrypt under a key that awaits deletion or is destroyed.
+    /// has refused to encrypt under a version that is disabled, awaits deletion or is destroyed.
     #[error("refused: {}{}", refusal::rule(*.reason, nodes), refusers(nodes, *.item))]
     Refused {
         /// The reason that most of the refusing nodes gave.
