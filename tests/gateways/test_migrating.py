@@ -110,8 +110,22 @@ def bao(module_launch: Launcher, authority: Authority, secure_port: int) -> Tran
 
 
 @pytest.fixture(scope="module")
-def shared_move(cluster: Cluster, module_launch: Launcher, bao: Transit) -> Iterator[Move]:
-    relay, metrics = Relay(bao), free_port()
+def shared_relay(bao: Transit) -> Iterator[Relay]:
+    relay = Relay(bao)
+    yield relay
+    relay.shutdown()
+    relay.server_close()
+
+
+@pytest.fixture
+def relay(shared_relay: Relay) -> Relay:
+    shared_relay.seen, shared_relay.fault = [], None
+    return shared_relay
+
+
+@pytest.fixture(scope="module")
+def shared_move(cluster: Cluster, module_launch: Launcher, shared_relay: Relay) -> Move:
+    relay, metrics = shared_relay, free_port()
     flags = [f"--old-server={relay.url}", f"--metrics-listen=127.0.0.1:{metrics}"]
     flags += [f"--old-token-file={write_secret(module_launch.path / 'old-token', TOKEN)}"]
     for key, purpose in KEYS.items():
@@ -119,14 +133,11 @@ def shared_move(cluster: Cluster, module_launch: Launcher, bao: Transit) -> Iter
         flags += [f"--allow-version-overlap={key}"]
         flags += [f"--old-key={key}" if purpose == "derive" else f"--old-key={key}=transit/plain"]
     cluster.operator("key", "describe", "moved-derive", "--tag=transit.convergent_encryption=true")
-    yield Move(bao, relay, start_gateway(module_launch, *flags), metrics)
-    relay.shutdown()
-    relay.server_close()
+    return Move(relay.bao, relay, start_gateway(module_launch, *flags), metrics)
 
 
 @pytest.fixture
-def move(shared_move: Move) -> Move:
-    shared_move.relay.seen, shared_move.relay.fault = [], None
+def move(shared_move: Move, relay: Relay) -> Move:
     return shared_move
 
 
@@ -149,16 +160,17 @@ def test_old_token_follows_its_file(
 
 @pytest.mark.parametrize("tells_version", [True, False])
 def test_overlapping_versions_are_refused(
-    cluster: Cluster, launch: Launcher, move: Move, tells_version: bool
+    cluster: Cluster, launch: Launcher, relay: Relay, tells_version: bool
 ) -> None:
     key = cluster.create_key("wrap")
     cluster.rotate(key)
-    move.bao.write(f"keys/{key}")
-    move.bao.write(f"keys/{key}/rotate")
+    relay.bao.write(f"keys/{key}")
+    relay.bao.write(f"keys/{key}/rotate")
     # The relay serves only decryptions.
-    flags = (f"--old-server={move.bao.url if tells_version else move.relay.url}", f"--old-key={key}")
+    flags = (f"--old-server={relay.bao.url if tells_version else relay.url}", f"--old-key={key}")
     gateway = start_gateway(launch, *flags, "--old-token-file", write_secret(launch.path / "old", TOKEN))
-    old, reason = move.old(key), "has version 2, which is not above version 2"
+    old = relay.bao.write(f"encrypt/{key}", plaintext="YQ==")["ciphertext"]
+    reason = "has version 2, which is not above version 2"
     assert (reason in gateway.request("GET", f"keys/{key}").text) == tells_version
     line = "versions overlap" if tells_version else "cannot tell whether the key's version"
     eventually(lambda: line in gateway.server.log())
