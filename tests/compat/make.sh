@@ -274,6 +274,16 @@ if "$bin/quorate" plan --schema 2>/dev/null | grep quick_rollback >/dev/null; th
   operator backup fetch made/backup
 fi
 
+# An allowance for one ceremony, a page of records, declarations, and a freeze that its signer's home remembers.
+if "$bin/quorate" key create --help | grep -e --allow-absent-once >/dev/null; then
+  operator key create lenient --purpose decrypt --client client --threshold 2 --allow-absent-once 1
+  encrypt lenient lenient
+  printf '{"key": "%s", "context": {"row": "%s"}, "plaintext": "%s"}\n' files 1 cm93IDE= vault 2 cm93IDI= |
+    client encrypt --jsonl >made/page.jsonl
+  printf '%s\n' '[operators]' 'operator-1 = { jurisdictions = ["PT"], hosts = ["Tagus Hosting"] }' >c/operator-1/declarations.toml
+  operator freeze key claimed --reason remembered
+fi
+
 # The owner's rule, which the command pins in the home. Only the key `renewed` is under it.
 if has_renewals; then operator cluster owner --own 1,2; operator cluster owner; fi
 
@@ -283,16 +293,6 @@ operator key disable closed
 if [ "$2" = 0.1.0 ]; then operator client revoke gone; else operator client revoke gone --yes; fi
 operator share refresh files --allow-absent 1
 encrypt files files-v2-moved
-
-# An allowance for one ceremony, a page of records, declarations, and a freeze that its signer's home remembers.
-if "$bin/quorate" key create --help | grep -e --allow-absent-once >/dev/null; then
-  create lenient --purpose decrypt --allow-absent-once 1
-  encrypt lenient lenient
-  printf '{"key": "%s", "context": {"row": "%s"}, "plaintext": "%s"}\n' files 1 cm93IDE= vault 2 cm93IDI= |
-    client encrypt --jsonl >made/page.jsonl
-  printf '%s\n' '[operators]' 'operator-1 = { jurisdictions = ["PT"], hosts = ["Tagus Hosting"] }' >c/operator-1/declarations.toml
-  operator freeze key claimed --reason remembered
-fi
 if has_renewals; then operator freeze dealings node-4 --reason snapshot; fi
 
 for home in coordinator node-1 node-2 node-3; do stop $home; done

@@ -34,6 +34,8 @@ const WITH_RENEWALS: &str = "97c53de";
 const WITH_PLANS: &str = "0aeb894";
 /// The release 0.1.3, with quick rollbacks, decisions in the logs, and signed copies of backups.
 const WITH_ROLLBACKS: &str = "8e029a8";
+/// The release 0.1.4, with pages of records, declarations, and allowances for one ceremony.
+const WITH_PAGES: &str = "6afe244";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -436,6 +438,25 @@ fn stored_vetoes_waits_and_rollbacks_hold() {
     for decision in ["freeze key files", "COOLING-OFF of key guarded: 2 d", "END OF A VETO"] {
         assert_has(&logged, decision);
     }
+}
+
+#[test]
+fn stored_pages_and_declarations_hold() {
+    // The freeze has not expired.
+    let cluster = Cluster::of(4).open_pack(WITH_PAGES, DAY / 2);
+    ciphertexts_open(&cluster);
+    secrets_are_the_same(&cluster);
+    signatures_hold(&cluster);
+    clients_are_who_they_were(&cluster);
+    opens(&cluster, "lenient");
+    is_refused(&cluster, "claimed", "remembered");
+
+    let page =
+        json_lines(&ok(cluster.client(&["decrypt", "--jsonl"], &made(&cluster, "page.jsonl"))));
+    let plaintexts: Vec<_> = page.iter().map(|line| line["plaintext"].as_str()).collect();
+    assert_eq!(plaintexts, [Some("cm93IDE="), Some("cm93IDI=")]);
+    assert_has(&text(cluster.operator(&["who-owns", "files"])), "Tagus Hosting");
+    secret_has_both_versions(&cluster, "store");
 }
 
 #[test]
