@@ -97,7 +97,7 @@ def test_only_the_first_call_waits_in_an_outage(
             sealed = [client.encrypt(name, b"text") for name in ("mail", "post")]
             client.verify("seal", b"notes", signature)
             with pytest.raises(SignatureError):
-                client.verify("seal", b"other notes", signature)
+                client.verify("seal", b"other notes", signature, version=2)
             prober = client._outage._prober
         # The outage ends without a further call.
         assert prober is not None
