@@ -250,7 +250,7 @@ fn help(error: &Error) -> Option<&'static str> {
              operators lift the demand: quorate key require KEY --no-canaries",
         );
     }
-    let Error::Refused { reason, .. } = error else { return None };
+    let Error::Refused { reason, nodes, .. } = error else { return None };
     // Checked first, because a new grant does not help if the group statement is at fault.
     if let Some(Why::Statement(_)) = unmet {
         return Some("the issuer renews it: quorate client issue");
@@ -267,7 +267,8 @@ fn help(error: &Error) -> Option<&'static str> {
             "keys are used from a client's home, not an operator's. An operator makes a client \
                  known: quorate client add NAME PUBLIC-KEY; a revoked client needs a new key",
         ),
-        RefusalReason::Disabled => {
+        // The client's own refusal names the command already.
+        RefusalReason::Disabled if !nodes.is_empty() => {
             Some("quorate key enable KEY (after a recovery: quorate recovery confirm DIR)")
         }
         RefusalReason::PendingDeletion => Some("quorate key cancel-deletion KEY [--version N]"),
