@@ -64,7 +64,7 @@ fn client_reads_only_its_own_requests() {
         assert_eq!(query(cluster, home, "--key rows --check").len(), 2, "{home}");
         assert_eq!(json(&run(cluster, home, "--output json audit query"))["only_own"], false);
     }
-    let report = ending(5, &partner("--output json audit reconcile"));
+    let report = ending(5, &partner("--output json audit reconcile --since 1h"));
     assert_eq!(report["foreign"]["total"], 1, "{report}");
     ending(7, &partner(&format!("--output json audit find {}", path("row"))));
     name_readers(cluster, &[]);
