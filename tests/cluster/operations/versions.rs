@@ -62,7 +62,7 @@ fn signatures_verify_under_any_enabled_version() {
     run(&cluster, "operator key disable ed --version 1");
     let verify = "client verify --key ed --signature ed.raw app";
     fails(&cluster, verify, 5, "version 1 is disabled");
-    fails(&cluster, "client verify --key ed --jsonl lines", 5, "lines failed");
+    fails(&cluster, "client verify --key ed --jsonl lines", 5, "1 of 1 line failed");
     run(&cluster, &format!("{verify} --allow-retired"));
 }
 
