@@ -57,6 +57,8 @@ fn restore_keeps_exactly_what_was_in_effect() {
     wipe_servers(&mut cluster);
 
     let mut reader = Reader::new(&mut cluster, &RESTORE_TOGETHER);
+    // The key `living` stays in doubt.
+    reader.stays_unconfirmed = true;
     reader.stop_after("recovery run");
     for key in ["files", "vetoed", "frozen"] {
         order(reader.cluster, &format!("key enable {key}"));
