@@ -245,7 +245,7 @@ def test_create_and_rotate_wait_for_operators(cluster: Cluster, launch: Launcher
         order = launch.path / "orders" / response.json()["data"]["order"]
         with pytest.raises(RuntimeError, match="sign"):
             cluster.operator("order", "submit", order)
-        cluster.operator("order", "sign", "--yes", order)
+        cluster.propose("order", "sign", "--yes", order)
         # The repeated request must leave the signature in the file.
         assert transit.order(path) == order.name
         assert transit.request("POST", "keys/team/asked", {"type": "ed25519"}).status_code == 400
@@ -281,7 +281,7 @@ def test_ordered_curve_key_through_its_life(cluster: Cluster, launch: Launcher, 
     for version, path in enumerate(("keys/tokens", "keys/tokens/rotate"), start=1):
         order = launch.path / "orders" / transit.order(path, type="ecdsa-p256")
         assert transit.request("POST", "keys/tokens", {"type": "ed25519"}).status_code == 400
-        cluster.operator("order", "sign", "--yes", order)
+        cluster.propose("order", "sign", "--yes", order)
         cluster.operator("order", "submit", order)
         signatures.append(engine.sign_data("tokens", b64(b"hello"))["data"]["signature"])
         described = engine.read_key("tokens")["data"]

@@ -141,7 +141,7 @@ def test_orders_take_the_route_of_the_gateway(cluster: Cluster, launch: Launcher
         finally:
             cluster.coordinator.start()
     for file in files:
-        cluster.operator("order", "sign", "--yes", orders / file)
+        cluster.propose("order", "sign", "--yes", orders / file)
         cluster.operator("order", "submit", orders / file)
     assert direct.request("GET", f"keys/{key}").json()["data"]["latest_version"] == 2
     assert direct.write("encrypt/asked-directly", plaintext="YQ==")["key_version"] == 1
