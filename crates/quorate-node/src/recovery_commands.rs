@@ -127,7 +127,6 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
         check_kept(&new.home, new.listen, new.metrics_listen, new.kek.as_ref())?;
     }
     let offer = recovery::prepare(new.as_ref(), &args.from, &args.out).map_err(failure)?;
-    new.iter().try_for_each(check_kek)?;
     if let Some(node) = &offer.node {
         println!("new {}", describe(node));
     }
@@ -152,11 +151,17 @@ pub(crate) fn check_kept(
     metrics: Option<SocketAddr>,
     kek: Option<&KekSource>,
 ) -> Result<(), Failure> {
-    let Ok(config) = Config::load(home) else { return Ok(()) };
+    // The options have absolute paths, but for a key file in the home.
+    let place = absolute(home)?;
+    let Ok(config) = Config::load(&place) else { return Ok(()) };
+    let kek = kek.map(|kek| match kek {
+        KekSource::File(file) => KekSource::File(place.join(file)),
+        other => other.clone(),
+    });
     let options = [
         ("--listen", listen.is_some_and(|address| address != config.listen)),
         ("--metrics-listen", metrics.is_some_and(|address| Some(address) != config.metrics_listen)),
-        ("the option for the key-encryption key", kek.is_some_and(|kek| *kek != config.kek)),
+        ("the option for the key-encryption key", kek.is_some_and(|kek| kek != config.kek)),
     ];
     let Some((option, _)) = options.into_iter().find(|(_, differs)| *differs) else {
         return Ok(());
@@ -165,24 +170,6 @@ pub(crate) fn check_kept(
     let text =
         format!("{option} has no effect: {home} exists, and its node.toml has another value");
     Err(Failure(text.into(), crate::USAGE))
-}
-
-/// Refuses a named key that a home from an earlier run does not have.
-fn check_kek(new: &NewHome) -> Result<(), Failure> {
-    let home = absolute(&new.home)?;
-    let named = match &new.kek {
-        None => return Ok(()),
-        Some(KekSource::File(file)) => KekSource::File(home.join(file)),
-        Some(other) => other.clone(),
-    };
-    if Config::load(&home).map_err(Failure::from_config)?.kek == named {
-        return Ok(());
-    }
-    Err(Failure::config(format!(
-        "{} is already prepared with another key-encryption key; leave the option out, or name \
-         another home",
-        new.home.display()
-    )))
 }
 
 fn new_home(home: PathBuf, args: &PrepareArgs) -> Result<NewHome, Failure> {

@@ -127,7 +127,7 @@ fn new_home_needs_a_named_key_encryption_key() {
         assert!(!dir.path().join(home).join("kek").exists());
     }
     // A prepared home keeps its key, and does not pretend to take another.
-    for (option, expected) in [("", 0), (" --kek-file prepared.kek", 0), (" --kek-file other", 78)]
+    for (option, expected) in [("", 0), (" --kek-file prepared.kek", 0), (" --kek-file other", 64)]
     {
         assert_eq!(code(&run(&format!("{prepare}{option}"))), expected, "{option}");
     }

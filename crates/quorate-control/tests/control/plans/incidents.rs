@@ -291,7 +291,10 @@ fn paused_backup_is_renewed_before_new_keys() {
         let mut paused = cluster(&[]);
         paused.enact(&paused.decide(Content::Backup(world::backup(rng))));
         paused.backup.as_mut().unwrap().as_mut().unwrap().pause = Some(Pause::Operators);
-        let file = parse(&format!("{}[keys.k0]\nthreshold = 3", export(&paused).unwrap()));
+        let file = parse(&format!(
+            "{}[keys.k0]\npurpose = 'wrap'\nthreshold = 3",
+            export(&paused).unwrap()
+        ));
         let (_, plan) = compare(&paused, &file);
         assert!(plan.items.iter().map(|item| item.phase).eq([Phase::ChangeBackup, Phase::Create]));
         assert!(!drifts(&finished(&paused, &plan), &file));
