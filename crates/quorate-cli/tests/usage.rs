@@ -109,14 +109,22 @@ fn every_command_parses() {
         &["cluster", "status"],
         &["client", "list"],
         &["bench", "--key", "a"],
-        &["derive", "--key", "a", "--context", "app=ids", "--encoding", "base64"],
+        &[
+            "derive",
+            "--key=a",
+            "--key-version=newest",
+            "--context",
+            "app=ids",
+            "--encoding",
+            "base64",
+        ],
         &["sign", "--key", "a", "--file", "b", "--format", "ssh", "--namespace", "git"],
         &["sign", "--key", "a", "--format", "minisign", "--trusted-comment", "c"],
         &["sign", "--key", "a", "b"],
         &["encrypt", "--key", "a", "b"],
         &["decrypt", "--context", "a=b", "-"],
         &["reencrypt", "--key", "a", "b"],
-        &["derive", "--key", "a", "b"],
+        &["derive", "--key", "a", "--key-version", "1", "b"],
         &["verify", "--key", "a", "--signature", "s", "--in", "b"],
         &["verify", "--key", "a", "--signature", "s", "b"],
         &["key", "show", "a", "--pem"],
@@ -151,6 +159,7 @@ fn wrong_usage_exits_2_with_advice() {
         (&["cluster", "init", "--threshold", "3", "--dir", "x"], "--local"),
         (&["nonsense"], "unrecognized"),
         (&["derive"], "--key"),
+        (&["derive", "--key", "a"], "--key-version N"),
         (&["derive", "--key", "a", "--output", "json", "--encoding", "raw"], "hex or base64"),
         (&["sign"], "--key"),
         (&["sign", "--key", "a", "--format", "pgp"], "raw, der, recoverable, ssh, minisign"),
@@ -216,7 +225,7 @@ fn help_separates_options_global_options_and_examples() {
     assert!(global.contains("--home") && !global.contains("--purpose"), "{help}");
     assert!(examples.starts_with("  quorate key create "), "{help}");
     let decrypt = text(&quorate(&["decrypt", "--help"]).stdout);
-    assert!(decrypt.contains("other ciphertexts state their key"), "{decrypt}");
+    assert!(decrypt.contains("Refuse a ciphertext of any other key"), "{decrypt}");
 }
 
 #[test]
