@@ -30,7 +30,7 @@ fn restore_keeps_exactly_what_was_in_effect() {
     admit_leaver(&cluster, &files);
     let stale = delete_namesake(&cluster);
     order(&cluster, &appoint_custodians(&cluster));
-    decide(&cluster);
+    let freeze = decide(&cluster);
     let backup = file(&cluster, "backup");
     ok(&quorate(&cluster, ALICE, &format!("backup fetch {backup}")));
     order(&cluster, "key rotate files");
@@ -59,6 +59,7 @@ fn restore_keeps_exactly_what_was_in_effect() {
     let mut reader = Reader::new(&mut cluster, &RESTORE_TOGETHER);
     // The key `living` stays in doubt.
     reader.stays_unconfirmed = true;
+    reader.add_option("recovery confirm", &format!("--keep {freeze}"));
     reader.stop_after("recovery run");
     for key in ["files", "vetoed", "frozen"] {
         order(reader.cluster, &format!("key enable {key}"));
@@ -165,7 +166,8 @@ fn delete_namesake(cluster: &Cluster) -> String {
 }
 
 /// Leaves a vetoed grant, an unsubmitted deletion, a withdrawn proposal and one operator's freeze.
-fn decide(cluster: &Cluster) {
+/// Returns the freeze.
+fn decide(cluster: &Cluster) -> String {
     let propose = |home: &str, line: &str| {
         let printed = left_pending(&quorate(cluster, home, line));
         let (_, id) = printed.split_once("order approve ").unwrap();
@@ -185,5 +187,6 @@ fn decide(cluster: &Cluster) {
 
     let mistake = propose(ALICE, "key disable files");
     ok(&quorate(cluster, ALICE, &format!("order reject {mistake} --reason mistake")));
-    ok(&quorate(cluster, ALICE, "freeze key frozen --reason burglary"));
+    let frozen = quorate(cluster, ALICE, "--output json freeze key frozen --reason burglary");
+    quorate_tests::json(&frozen)["order"].as_str().unwrap().to_owned()
 }
