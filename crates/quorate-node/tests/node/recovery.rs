@@ -2,7 +2,7 @@
 
 use crate::cluster::{Laid, dial, give_birth, key, now};
 use quorate_node::{
-    Config, Honest, Node, NodeHandle,
+    Config, Honest, KekSource, Node, NodeHandle,
     recovery::{Dealing, NewHome, RecoveryError, prepare},
 };
 use quorate_recovery::{
@@ -33,7 +33,8 @@ fn new_home(laid: &Laid, i: usize) -> PathBuf {
 }
 
 fn offer(laid: &Laid, i: usize) -> Result<Vec<u8>, RecoveryError> {
-    let new = NewHome { home: new_home(laid, i), ..NewHome::default() };
+    let kek = Some(KekSource::File(laid.dir.path().join(format!("kek-{i}"))));
+    let new = NewHome { home: new_home(laid, i), kek, ..NewHome::default() };
     let out = laid.dir.path().join(format!("offers/node-{i}.qvol"));
     prepare(Some(&new), &[laid.home(i)], &out).map(|_| fs::read(out).unwrap())
 }
