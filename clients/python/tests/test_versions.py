@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -12,7 +14,7 @@ from typing import Any
 import pytest
 from real import RealCluster, needs_programs
 
-from quorate import AsyncClient, CiphertextError, Client, InvalidError, SignatureError
+from quorate import AsyncClient, CiphertextError, Client, InvalidError, KeyUnreachableError, SignatureError
 
 pytestmark = needs_programs
 on_both = pytest.mark.parametrize("engine", ["native", "pure"], indirect=True)
@@ -93,3 +95,44 @@ def test_times_of_a_token_are_seconds(client: Client) -> None:
     with pytest.raises(InvalidError, match="claim nbf"):
         client.sign_jws("release", b'{"nbf": null}')
     assert client.sign_jws("release", b'{"nbf": null}', header={"typ": "JOSE"}).count(".") == 2
+
+
+@pytest.fixture(scope="module")
+def out_of_reach(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, Earlier]]:
+    """Yields a home without pins, and the results of first versions whose holders are all down."""
+    own = RealCluster(tmp_path_factory.mktemp("out-of-reach"))
+    keys, fragile = ("sign", "wrap"), ("--threshold=2", "--acknowledge-fragile")
+    try:
+        own.run("cluster", "init", "--local", "4", "--threshold", "2", "--dir", str(own.path))
+        unpinned = shutil.copytree(own.home, own.path / "unpinned")
+        own.start("quorate-coordinator", "coordinator")
+        for index in range(1, 5):
+            own.start("quorate-node", f"node-{index}")
+        for key in keys:
+            create = ("key", "create", key, f"--purpose={key}", "--client=client", "--committee=3,4")
+            own.until(lambda create=create: own.operator(*create, *fragile))
+        with Client.open(own.home) as client:
+            results = Earlier(b"", client.wrap("wrap", b"old"), client.sign("sign", b"v1"))
+        for key in keys:
+            own.operator("key", "rotate", key, "--committee=1,2", *fragile)
+        # The coordinator would still show the records from its cache.
+        own.stop("node-3", "node-4", "coordinator")
+        own.start("quorate-coordinator", "coordinator")
+        own.until(lambda: own.rust("sign", "--key=sign", "--out", str(own.path / "signature")))
+        yield unpinned, results
+    finally:
+        own.stop(*list(own.running))
+
+
+@on_both
+def test_unreachable_version_makes_nothing_invalid(out_of_reach: tuple[Path, Earlier]) -> None:
+    home, earlier = out_of_reach
+    with Client.open(home) as client:
+        assert client.unwrap("wrap", client.wrap("wrap", b"new")) == b"new"
+        assert client.verify("sign", b"v2", client.sign("sign", b"v2")) == 2
+        with pytest.raises(KeyUnreachableError):
+            client.unwrap("wrap", earlier.wrapped)
+        with pytest.raises(KeyUnreachableError):
+            client.verify("sign", b"v1", earlier.signature)
+        with pytest.raises(KeyUnreachableError):
+            client.jwks("sign")

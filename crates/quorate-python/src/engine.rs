@@ -18,8 +18,8 @@ use crate::{
 };
 use pyo3::{exceptions::PyValueError, prelude::*};
 use quorate_sdk::{
-    AskApproval, CacheLimits, Claims, EncryptionKey, Format, KeySummary, ToUnwrap, ToWrap, Wrapped,
-    types::RosterChain,
+    AskApproval, CacheLimits, Claims, EncryptionKey, Format, Key, KeySummary, ToUnwrap, ToWrap,
+    Wrapped, types::RosterChain,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -123,8 +123,11 @@ impl Engine {
     /// Returns a key's own name, and the versions that may have made a bare ciphertext.
     fn versions_to_try(&self, py: Python<'_>, name: String) -> PyResult<Call> {
         self.0.start(py, |task| async move {
-            let keys = versions_to_try(&task.client, &(name, None)).await?;
-            Ok(keys.iter().map(|k| (k.name().to_string(), k.version().get())).collect::<Vec<_>>())
+            let found = versions_to_try(&task.client, &(name, None)).await?;
+            let name = found.keys[0].name();
+            let versions =
+                found.keys.iter().map(Key::version).chain(found.unreachable.iter().copied());
+            Ok(versions.map(|version| (name.to_string(), version.get())).collect::<Vec<_>>())
         })
     }
 

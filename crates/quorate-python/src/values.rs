@@ -8,7 +8,7 @@ use pyo3::{
     types::{PyBytes, PyMemoryView},
 };
 use quorate_sdk::{
-    Client, CodecError, Error, Format, Key, KeyVersion, Report,
+    Candidates, Client, CodecError, Error, Format, Key, KeyVersion, Report,
     rsa::{Oaep, OaepHash},
     types::{Part, Reader, Writer},
 };
@@ -146,10 +146,10 @@ pub(crate) async fn deriver(client: &Client, (name, version): &Named) -> Result<
 pub(crate) async fn versions_to_try(
     client: &Client,
     (name, version): &Named,
-) -> Result<Vec<Key>, Error> {
+) -> Result<Candidates, Error> {
     let key = look_up(client, name, *version).await?;
     match version {
-        Some(_) => Ok(vec![key]),
+        Some(_) => Ok(key.into()),
         None => client.versions_to_try(key).await,
     }
 }

@@ -353,17 +353,43 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::key`].
     pub async fn versions(&self, newest: &Key) -> Result<Vec<Key>, Error> {
-        let mut versions = Vec::new();
+        Ok(self.versions_and_gaps(newest).await?.0)
+    }
+
+    /// Does [`Client::versions`] for a list that others take for the whole. Not a stable interface.
+    ///
+    /// # Errors
+    /// As for [`Client::versions`], and if a version that `is_needed` is out of reach.
+    #[doc(hidden)]
+    pub async fn whole_versions(
+        &self,
+        newest: &Key,
+        is_needed: impl Fn(KeyVersion) -> bool,
+    ) -> Result<Vec<Key>, Error> {
+        let (versions, gaps) = self.versions_and_gaps(newest).await?;
+        match gaps.into_iter().find(|(version, _)| is_needed(*version)) {
+            Some((_, error)) => Err(error),
+            None => Ok(versions),
+        }
+    }
+
+    /// Returns the versions within reach, and the errors of the others, both ascending.
+    pub(crate) async fn versions_and_gaps(
+        &self,
+        newest: &Key,
+    ) -> Result<(Vec<Key>, Vec<(KeyVersion, Error)>), Error> {
+        let (mut versions, mut gaps) = (Vec::new(), Vec::new());
         for version in (1..newest.version().get()).filter_map(KeyVersion::new) {
             match self.0.key_version(newest.name(), version).await {
                 Ok(key) => versions.push(self.tracked_like(key, newest)),
+                Err(error) if error.is_key_unreachable() => gaps.push((version, error)),
                 // This version's ceremony never finished, and the next version replaced it.
-                Err(error) if error.is_key_unseen() => {}
+                Err(Error::UnknownKey { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
         versions.push(newest.clone());
-        Ok(versions)
+        Ok((versions, gaps))
     }
 
     /// Makes a record follow its key's state, if a handle of another version does.

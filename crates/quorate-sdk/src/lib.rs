@@ -98,6 +98,8 @@ pub use network::api::{
     ClusterStatus, CoordinatorTransport, Heads, KeySummary, KeysPage, ListedKey, ListedPage,
     NodeStatus, NodesTransport, Progress, SealedShares, Surveyed, VersionSummary,
 };
+#[doc(hidden)]
+pub use operation::any_version::Candidates;
 pub use operation::{
     datakey::{CacheLimits, DATA_KEY_LEN, DataKey, DataKeyCache},
     decrypt::Plaintext,

@@ -19,5 +19,5 @@ pub mod signer;
 pub(crate) mod derive;
 pub(crate) mod wrap;
 
-mod any_version;
+pub(crate) mod any_version;
 pub(crate) mod versions;

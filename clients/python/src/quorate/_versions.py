@@ -7,12 +7,14 @@ from typing import Literal
 
 from .certificate import Key
 from .decrypting import Opened
-from .errors import CiphertextError, InvalidError, SignatureError
+from .errors import CiphertextError, InvalidError, KeyUnreachableError, SignatureError
 
 #: The version of a derivation.
 Version = int | Literal["newest"]
 #: One of the verifications of `Key`, with its message and signature.
 Check = Callable[[Key], None]
+#: The versions that a search could not reach, each of which may be the wanted one.
+Gaps = dict[int, KeyUnreachableError]
 
 
 def derivation_number(version: Version | None) -> int | None:

@@ -27,7 +27,7 @@ from ._outage import Outage
 from ._records import _Records
 from ._session import APPROVAL_LIFE, AskedUse, Session, log
 from ._settings import find_journal, replaced_parts
-from ._versions import Check, Version
+from ._versions import Check, Gaps, Version
 from ._watch import Watches
 from .answers import AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
@@ -576,28 +576,36 @@ class Client(_Records):
             if is_retired:
                 raise _versions.retired(key)
             return key.version
-        signer = _versions.first_signer(check, self._older(key))
-        signer = signer or _versions.first_signer(check, self._later(key))
+        gaps: Gaps = {}
+        signer = _versions.first_signer(check, self._older(key, gaps))
+        signer = signer or _versions.first_signer(check, self._later(key, gaps))
         if signer is None:
-            raise error
+            raise next(iter(gaps.values()), error)
         return self.verification_key(signer.name, signer.version).version
 
-    def _later(self, key: Key) -> Iterator[Key]:
+    def _later(self, key: Key, gaps: Gaps) -> Iterator[Key]:
         """Yields the versions after this one, past a coordinator's cache. In an outage the pins stand in."""
         newest = self._last_key(key.name, None) or key
         if not self._outage.covers(key.name):
             with contextlib.suppress(PartyError):
                 newest = self._fetch(key.name, None, fresh=True)
-        yield from takewhile(lambda one: one.version > key.version, (newest, *self._older(newest)))
+        yield from takewhile(lambda one: one.version > key.version, (newest, *self._older(newest, gaps)))
 
-    def _versions_to_try(self, name: str) -> list[Key]:
-        """Returns the enabled versions from the newest down, or else the newest, which nodes refuse."""
+    def _versions_to_try(self, name: str) -> tuple[list[Key], KeyUnreachableError | None]:
+        """Does `_enabled`. If no version is enabled, the list has the newest, which nodes refuse."""
         newest = self.key(name)
         if newest.version == 1:
-            return [newest]
-        state = self._last_state(newest.name)
-        enabled = [key for key in (newest, *self._older(newest)) if not state.is_retired(key.version)]
-        return enabled or [newest]
+            return [newest], None
+        enabled, gap = self._enabled(newest, self._last_state(newest.name))
+        if gap and not enabled:
+            raise gap
+        return enabled or [newest], gap
+
+    def _enabled(self, newest: Key, state: KeyState) -> tuple[list[Key], KeyUnreachableError | None]:
+        """Returns the enabled versions from the newest down, and the error if one is out of reach."""
+        gaps: Gaps = {}
+        enabled = [key for key in (newest, *self._older(newest, gaps)) if not state.is_retired(key.version)]
+        return enabled, next((gap for version, gap in gaps.items() if not state.is_retired(version)), None)
 
     def _key_with_status(self, name: str, version: int | None) -> tuple[Key, bool]:
         """Returns a version (default: the one that signs), and whether it is retired."""
@@ -626,11 +634,16 @@ class Client(_Records):
     def _signer(self, newest: Key, state: KeyState) -> Key:
         return next(self._older(newest), newest) if state.holds_back(newest.version) else newest
 
-    def _older(self, key: Key) -> Iterator[Key]:
+    def _older(self, key: Key, gaps: Gaps | None = None) -> Iterator[Key]:
+        """Yields the versions before this one. One that is out of reach goes to `gaps`, or else raises."""
         for version in range(key.version - 1, 0, -1):
             try:
                 yield self._version(key.name, version)
-            except (UnknownKeyError, KeyUnreachableError):
+            except KeyUnreachableError as error:
+                if gaps is None:
+                    raise
+                gaps[version] = error
+            except UnknownKeyError:
                 continue  # its ceremony never finished
 
     def _resolve(self, alias: str) -> str | None:
@@ -1010,7 +1023,8 @@ class Client(_Records):
         """
         label = encode_context(context)
         given = [(wrapped, bytes(memoryview(other))) for wrapped, other in items]
-        first, *others = self._versions_to_try(key) if version is None else [self.key(key, version)]
+        versions, gap = self._versions_to_try(key) if version is None else ([self.key(key, version)], None)
+        first, *others = versions
         opened, report = self._unwrap(first, given, label)
         for public in others:
             if not (left := [given[at] for at in _versions.unopened(opened)]):
@@ -1018,6 +1032,8 @@ class Client(_Records):
             further, took = self._unwrap(public, left, label)
             _versions.merge(opened, further)
             report.add(took)
+        if gap and _versions.unopened(opened):
+            raise gap
         return opened, report
 
     def _unwrap(self, public: Key, given: list[tuple[bytes, bytes]], label: bytes) -> tuple[Opened, Report]:
@@ -1472,7 +1488,10 @@ class Client(_Records):
         newest = self._fetch(name, None, fresh=True)
         newest.must_allow("sign")
         state = self.key_state(name)
-        keys = [live.jwk() for live in (newest, *self._older(newest)) if not state.is_retired(live.version)]
+        enabled, gap = self._enabled(newest, state)
+        if gap:
+            raise gap
+        keys = [live.jwk() for live in enabled]
         return {"keys": keys if algorithm is None else [jws.with_algorithm(jwk, algorithm) for jwk in keys]}
 
     @on_either_engine

@@ -51,7 +51,7 @@ impl Caller {
         oaep_public_key(newest)?;
         let mut enabled = Vec::new();
         // A program that names no key takes a token's first.
-        for key in self.backend().client().versions(newest).await?.into_iter().rev() {
+        for key in self.backend().whole_versions(newest).await?.into_iter().rev() {
             if self.backend().may_use_public_key(&key).await? {
                 enabled.push(describe(&key, newest)?);
             }
@@ -101,7 +101,7 @@ impl Caller {
         let key = self.oaep_key(&request.key, request.version).await?;
         let versions = match request.version {
             0 => self.backend().versions_to_try(key).await?,
-            _ => vec![key],
+            _ => key.into(),
         };
         let client = self.client_for(request.claims, request.approval, Repeat::Continues).await?;
         let (plaintext, _, key) =

@@ -13,7 +13,7 @@ use crate::{
 };
 use axum::response::Response;
 use http::StatusCode;
-use quorate_sdk::{Client, Key, KeyVersion, types::SetKeyState};
+use quorate_sdk::{Candidates, Client, Key, KeyVersion, types::SetKeyState};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 use zeroize::Zeroizing;
@@ -194,9 +194,9 @@ impl Call {
 
     /// Returns the version that an id names, or else the enabled ones from the newest down. Nodes log
     /// and count each try as a use.
-    pub(super) async fn versions_to_try(&self, named: &NamedKey) -> Result<Vec<Key>, KmsError> {
+    pub(super) async fn versions_to_try(&self, named: &NamedKey) -> Result<Candidates, KmsError> {
         if named.is_fixed {
-            return Ok(vec![named.key.clone()]);
+            return Ok(named.key.clone().into());
         }
         Ok(self.backend.versions_to_try(named.key.clone()).await?)
     }

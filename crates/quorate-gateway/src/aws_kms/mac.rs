@@ -40,7 +40,9 @@ pub(super) async fn verify(call: &Call) -> Result<Response, KmsError> {
     check_length("Mac", given.len(), MAX_MAC)?;
     let (named, algorithm) = request.resolve(call).await?;
     // AWS has no field for a version, and a rotation must not make a good MAC invalid.
-    for key in call.versions_to_try(&named).await? {
+    let versions = call.versions_to_try(&named).await?;
+    for at in 0..versions.count() {
+        let key = versions.get(&call.client, at).await?;
         let mac = request.compute(call, &key, algorithm).await?;
         if bool::from(mac[..].ct_eq(given)) {
             return Ok(reply(&json!({

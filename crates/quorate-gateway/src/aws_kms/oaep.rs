@@ -76,7 +76,7 @@ impl Algorithm {
         let (plaintext, report, key) =
             call.client.decrypt_oaep_trying(&versions, &self.oaep, ciphertext, &context).await?;
         log_liars(&report);
-        Ok((arn(call, key_id, &named, key)?, Blob(plaintext)))
+        Ok((arn(call, key_id, &named, &key)?, Blob(plaintext)))
     }
 }
 

@@ -13,7 +13,7 @@ use super::{Failure, FailureKind, Health, grant, health::WRONG_CLOCK, refuse_oae
 use crate::timing::{FILE_CHECK, GRANT_WARNING, HEALTH_PAUSE};
 use disk::{Disk, NO_JOURNAL};
 use quorate_sdk::{
-    Client, Key, KeyName, KeySummary, KeyVersion, Purpose,
+    Candidates, Client, Key, KeyName, KeySummary, KeyVersion, Purpose,
     cache::{KeyCache, Readiness},
     types::SetKeyState,
 };
@@ -92,15 +92,22 @@ impl Backend {
     }
 
     /// Does [`Client::versions_to_try`] with the cached state.
-    pub(crate) async fn versions_to_try(&self, newest: Key) -> Result<Vec<Key>, Failure> {
+    pub(crate) async fn versions_to_try(&self, newest: Key) -> Result<Candidates, Failure> {
         if newest.version() == KeyVersion::FIRST {
-            return Ok(vec![newest]);
+            return Ok(newest.into());
         }
         let state = self.last_state(&newest).await?;
-        let mut versions = self.client.versions(&newest).await?;
-        versions.retain(|key| !quorate_sdk::is_retired(&state, key.version()));
-        versions.reverse();
-        Ok(if versions.is_empty() { vec![newest] } else { versions })
+        Ok(self.client.candidates(newest, &state).await?)
+    }
+
+    /// Does [`Client::versions`], but fails if an enabled version is out of reach.
+    pub(crate) async fn whole_versions(&self, newest: &Key) -> Result<Vec<Key>, Failure> {
+        if newest.version() == KeyVersion::FIRST {
+            return Ok(vec![newest.clone()]);
+        }
+        let state = self.last_state(newest).await?;
+        let is_enabled = |version: KeyVersion| !quorate_sdk::is_retired(&state, version);
+        Ok(self.client.whole_versions(newest, is_enabled).await?)
     }
 
     /// Returns the newest version of a key, if it passes [`Backend::check_encryption`].

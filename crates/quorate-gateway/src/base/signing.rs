@@ -111,7 +111,7 @@ impl Backend {
         if !waits {
             return Ok(newest);
         }
-        Ok(self.client().versions(&newest).await?.into_iter().nth_back(1).unwrap_or(newest))
+        Ok(self.client().predecessor(newest).await?)
     }
 }
 
@@ -247,8 +247,12 @@ impl ToVerify<'_> {
             Err(failure) if failure.kind == FailureKind::BadSignature => {
                 // The signer may be older than the cached version, or newer.
                 let newest = backend.fresh_key(name).await?;
-                let versions = backend.client().versions(&newest).await?;
-                versions.into_iter().rfind(|key| self.verify(key).is_ok()).ok_or(failure)
+                let find = |keys: Vec<Key>| keys.into_iter().rfind(|key| self.verify(key).is_ok());
+                if let Some(signer) = find(backend.client().versions(&newest).await?) {
+                    return Ok(signer);
+                }
+                // A version that is out of reach may have made the signature.
+                find(Box::pin(backend.whole_versions(&newest)).await?).ok_or(failure)
             }
             result => result.map(|()| cached.clone()),
         }

@@ -132,7 +132,7 @@ impl OldService {
 pub(super) async fn certs(service: &Service) -> Result<Response, Failure> {
     let backend = service.door.backend();
     let mut keys = Vec::new();
-    for version in backend.client().versions(&migration_key(service).await?).await?.iter().rev() {
+    for version in backend.whole_versions(&migration_key(service).await?).await?.iter().rev() {
         if backend.may_use_public_key(version).await? {
             keys.push(version.verifying_key()?.to_jwk());
         }

@@ -1,7 +1,47 @@
 //! The search for the version behind a signature or a bare ciphertext, neither of which names it.
 
-use crate::{client::Client, error::Error, key::Key};
-use quorate_types::KeyVersion;
+use crate::{
+    client::Client,
+    error::Error,
+    key::{Key, watch::is_retired},
+};
+use quorate_types::{KeyVersion, SetKeyState};
+
+/// The versions that may have made a bare ciphertext or MAC. Not a stable interface.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Candidates {
+    /// In the order of the tries; at least one.
+    pub keys: Vec<Key>,
+    /// Tried last, so that their absence matters only if no other version matches.
+    pub unreachable: Vec<KeyVersion>,
+}
+
+impl From<Key> for Candidates {
+    fn from(key: Key) -> Self {
+        Self { keys: vec![key], unreachable: Vec::new() }
+    }
+}
+
+impl Candidates {
+    /// Returns the number of tries.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.keys.len() + self.unreachable.len()
+    }
+
+    /// Returns the version for a try below [`Self::count`].
+    ///
+    /// # Errors
+    /// If it is still out of reach.
+    pub async fn get(&self, client: &Client, at: usize) -> Result<Key, Error> {
+        if let Some(key) = self.keys.get(at) {
+            return Ok(key.clone());
+        }
+        let (name, version) = (self.keys[0].name(), self.unreachable[at - self.keys.len()]);
+        Box::pin(client.0.key_version(name, version)).await
+    }
+}
 
 /// # Find the version behind a signature
 impl Client {
@@ -87,15 +127,29 @@ impl Client {
     /// # Errors
     /// As for [`Client::versions`] and [`Client::version_status`].
     #[doc(hidden)]
-    pub async fn versions_to_try(&self, newest: Key) -> Result<Vec<Key>, Error> {
+    pub async fn versions_to_try(&self, newest: Key) -> Result<Candidates, Error> {
         if newest.version() == KeyVersion::FIRST {
-            return Ok(vec![newest]);
+            return Ok(newest.into());
         }
         let (state, _) = self.last_state(&newest).await?;
-        let mut versions = self.versions(&newest).await?;
-        versions.retain(|key| !crate::key::watch::is_retired(&state, key.version()));
-        versions.reverse();
-        Ok(if versions.is_empty() { vec![newest] } else { versions })
+        self.candidates(newest, &state).await
+    }
+
+    /// Does [`Client::versions_to_try`] with a known state. Not a stable interface.
+    ///
+    /// # Errors
+    /// As for [`Client::versions`], and if all enabled versions are out of reach.
+    #[doc(hidden)]
+    pub async fn candidates(&self, newest: Key, state: &SetKeyState) -> Result<Candidates, Error> {
+        let (mut keys, mut gaps) = self.versions_and_gaps(&newest).await?;
+        keys.retain(|key| !is_retired(state, key.version()));
+        gaps.retain(|(version, _)| !is_retired(state, *version));
+        if keys.is_empty() {
+            return gaps.pop().map_or(Ok(newest.into()), |(_, error)| Err(error));
+        }
+        keys.reverse();
+        let unreachable = gaps.into_iter().rev().map(|(version, _)| version).collect();
+        Ok(Candidates { keys, unreachable })
     }
 }
 

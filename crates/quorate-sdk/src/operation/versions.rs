@@ -57,15 +57,17 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::WrongPurpose`] for a key that does not sign, otherwise as for [`Client::key_state`].
+    /// [`Error::WrongPurpose`] for a key that does not sign, [`Error::Party`] if one of these versions
+    /// is out of reach, otherwise as for [`Client::key_state`].
     pub async fn published_keys(&self, name: &str) -> Result<Vec<Key>, Error> {
         // The first look-up resolves an alias. A coordinator's cache could hide a new version.
         let known = self.key_record(name).await?;
         known.verifying_key()?;
         let newest = self.0.newest_key(known.name(), true).await?;
         let state = self.0.key_state(newest.name()).await?.state;
-        let mut versions = self.versions(&newest).await?;
-        versions.retain(|key| !is_retired(&state, key.version()));
+        let is_live = |version: KeyVersion| !is_retired(&state, version);
+        let mut versions = self.whole_versions(&newest, is_live).await?;
+        versions.retain(|key| is_live(key.version()));
         Ok(versions.into_iter().map(|key| self.watched(key)).collect())
     }
 
@@ -206,10 +208,19 @@ impl Client {
         if !demands.holds_back(newest.version()) {
             return Ok(newest);
         }
+        self.predecessor(newest).await
+    }
+
+    /// Returns the version before `newest`, or itself if there is none. Not a stable interface.
+    ///
+    /// # Errors
+    /// As for [`Client::key`], and if that version is out of reach.
+    #[doc(hidden)]
+    pub async fn predecessor(&self, newest: Key) -> Result<Key, Error> {
         for version in (1..newest.version().get()).rev().filter_map(KeyVersion::new) {
             match self.0.key_version(newest.name(), version).await {
                 // This version's ceremony never finished, and the next version replaced it.
-                Err(error) if error.is_key_unseen() => {}
+                Err(Error::UnknownKey { .. }) => {}
                 other => return other,
             }
         }

@@ -200,7 +200,7 @@ pub(crate) async fn decrypt(cx: &Context, args: &Decrypt) -> Result<(), Failure>
     let start = if crypt.jsonl { Item::default() } else { oaep::read_start(&mut input)? };
     if let Some(key) = args.rsa_key(&client, &start).await? {
         let versions = match args.key_version {
-            Some(_) => vec![key],
+            Some(_) => key.into(),
             None => client.versions_to_try(key).await?,
         };
         let decryptor =

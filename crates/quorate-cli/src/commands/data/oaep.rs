@@ -13,7 +13,7 @@ use crate::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Args;
 use quorate_client::{
-    Client, EncryptionContext, Error, Key,
+    Candidates, Client, EncryptionContext, Error, Key,
     rsa::{Oaep, OaepHash},
 };
 use quorate_types::{KeyVersion, armor::Title, text};
@@ -120,8 +120,7 @@ fn encrypt_message(key: &Key, padding: &Oaep, message: &[u8]) -> Result<Vec<u8>,
 /// Decryptions under one key.
 pub(super) struct Decryptor<'a> {
     pub(super) client: &'a Client,
-    /// The versions to try, in this order; at least one.
-    pub(super) versions: Vec<Key>,
+    pub(super) versions: Candidates,
     pub(super) options: &'a OaepOptions,
     /// Nodes log it, but no ciphertext is bound to it.
     pub(super) context: &'a EncryptionContext,
@@ -131,8 +130,12 @@ impl Decryptor<'_> {
     /// Decrypts a ciphertext, as it is or in base64. `file` comes from [`read_start`].
     pub(super) async fn file(&self, file: &[u8], output: Destination) -> Result<(), Failure> {
         let size_of = |key: &Key| Ok::<_, Error>(key.oaep_public_key()?.size());
-        let sizes = self.versions.iter().map(size_of).collect::<Result<Vec<_>, _>>()?;
-        let (key, size) = (&self.versions[0], sizes[0]);
+        let mut sizes = self.versions.keys.iter().map(size_of).collect::<Result<Vec<_>, _>>()?;
+        if !self.versions.unreachable.is_empty() {
+            // Their sizes are unknown.
+            sizes.extend(USUAL_SIZES);
+        }
+        let (key, size) = (&self.versions.keys[0], sizes[0]);
         // The size is public, so this message tells nothing about a plaintext.
         let ciphertext = with_size(file, &sizes).ok_or_else(|| {
             let length = match file.len() {

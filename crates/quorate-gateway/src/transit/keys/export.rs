@@ -10,7 +10,7 @@ use crate::{
     },
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_sdk::Key;
+use quorate_sdk::{Key, KeyVersion};
 use serde_json::{Map, json};
 
 pub(in crate::transit) async fn export(
@@ -20,12 +20,14 @@ pub(in crate::transit) async fn export(
     let format = parameter(request.query, "format").unwrap_or_default();
     let Some(entry) = request.find_in_full().await? else { return Ok(Reply::nothing()) };
     let entry = if entry.is_oaep() { entry } else { Usage::Signing.check(Some(entry))? };
-    let mut versions = request.client.versions(&entry.key).await?;
-    versions.retain(|key| match wanted {
+    let is_wanted = |version: KeyVersion| match wanted {
         Versions::All => true,
-        Versions::Latest => key.version() == entry.key.version(),
-        Versions::One(number) => key.version().get() == number,
-    });
+        Versions::Latest => version == entry.key.version(),
+        Versions::One(number) => version.get() == number,
+    };
+    let is_needed = |version| is_wanted(version) && entry.policy.check_live(version).is_ok();
+    let mut versions = request.client.whole_versions(&entry.key, is_needed).await?;
+    versions.retain(|key| is_wanted(key.version()));
     let missing = "version does not exist or cannot be found";
     let mut refusal = Failure::new(FailureKind::NotFound, missing);
     let mut keys = Map::new();

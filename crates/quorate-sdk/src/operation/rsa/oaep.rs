@@ -5,6 +5,7 @@ use crate::{
     client::Client,
     error::{CiphertextError, Error},
     key::Key,
+    operation::any_version::Candidates,
     request::{Failed, report::Report},
 };
 use quorate_crypto::rsa::{Ciphertext, Oaep, PublicKey};
@@ -54,16 +55,17 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::decrypt_oaep`].
     #[doc(hidden)]
-    pub async fn decrypt_oaep_trying<'a>(
+    pub async fn decrypt_oaep_trying(
         &self,
-        versions: &'a [Key],
+        versions: &Candidates,
         oaep: &Oaep,
         ciphertext: &[u8],
         context: &EncryptionContext,
-    ) -> Result<(Zeroizing<Vec<u8>>, Report, &'a Key), Error> {
+    ) -> Result<(Zeroizing<Vec<u8>>, Report, Key), Error> {
         let mut failure = Error::internal("there is no version to try");
-        for key in versions {
-            match self.decrypt_oaep_with_report(key, oaep, ciphertext, context).await {
+        for at in 0..versions.count() {
+            let key = versions.get(self, at).await?;
+            match self.decrypt_oaep_with_report(&key, oaep, ciphertext, context).await {
                 Ok((plaintext, report)) => return Ok((plaintext, report, key)),
                 Err(error @ Error::Ciphertext(_)) => failure = error,
                 Err(error) => return Err(error),
