@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from harness import BIN, Cluster, Launcher, program, run
+from harness import Cluster, Launcher, program, run
 
 
 def decode(part: str) -> bytes:
@@ -100,8 +100,10 @@ def test_retired_version_verifies_only_on_request(cluster: Cluster, tmp_path: Pa
     with pytest.raises(RuntimeError, match=r"exited with 5.*is disabled"):
         cluster.client(*verify)
     cluster.client(*verify, "--allow-retired")
-    shown = run(BIN / "quorate", "--home", cluster.home, "key", "show", key, "--version=1", "--pem")
-    assert b"is disabled" in shown.stderr and b"PUBLIC KEY" in shown.stdout
+    for form in ("--pem", "--ssh", "--jwk", "--raw", "--minisign"):
+        with pytest.raises(RuntimeError, match=r"(?s)exited with 3.*disabled.*--allow-retired"):
+            cluster.client("key", "show", key, "--version=1", form)
+    assert b"PUBLIC KEY" in cluster.client("key", "show", key, "--version=1", "--pem", "--allow-retired")
     with cluster.coordinator_stopped():
         with pytest.raises(RuntimeError, match="is disabled"):
             cluster.client(*verify)

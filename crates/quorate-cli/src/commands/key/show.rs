@@ -76,6 +76,9 @@ pub(crate) struct KeyShow {
     /// RS256 (default), RS384, RS512, PS256, PS384 or PS512; for RSA-OAEP RSA-OAEP-256 (default) or RSA-OAEP
     #[arg(long, value_name = "NAME")]
     pub(crate) alg: Option<String>,
+    /// Print the public key or recipient even if its version is disabled, scheduled for deletion or destroyed
+    #[arg(long, requires = "form", conflicts_with_all = ["jwks", "age_identity"])]
+    pub(crate) allow_retired: bool,
 }
 
 /// Runs `quorate key show`. Returns `None` if it has already printed the public key alone.
@@ -92,9 +95,10 @@ pub(crate) async fn run(cx: &Context, args: &KeyShow) -> Result<Option<Report>, 
         return key_set(&reader.client, args).await.map(Some);
     }
     let key = named_key(&reader.client, args).await?;
-    if args.is_public_key() && key.is_retired() {
-        let (name, version) = (key.name(), key.version());
-        eprintln!("warning: {name} version {version} is disabled or scheduled for deletion");
+    // Whoever gets a public key can never learn that its version is retired.
+    if args.is_public_key() && !args.allow_retired {
+        let advice = "to print the public key anyway, add --allow-retired";
+        key.check_encryption().map_err(|error| Failure::from(error).advising(advice))?;
     }
     if args.jwk {
         let jwk = match key.scheme().is_rsa_oaep() {
