@@ -189,6 +189,37 @@ def test_sender_with_a_home_notices_a_deletion(
             run(*command)
 
 
+def test_sender_checks_with_any_home_or_refuses(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:
+    def encrypt(**env: str) -> bytes:
+        return run(program("age"), "-r", key.recipient, env={"HOME": str(tmp_path), **env}).stdout
+
+    shutil.copytree(cluster.home, tmp_path / ".quorate", ignore=shutil.ignore_patterns("pins"))
+    # The home has never heard of the key, so nothing vouches for it in an outage.
+    with cluster.coordinator_stopped(), pytest.raises(RuntimeError, match="QUORATE_AGE_OFFLINE=1"):
+        encrypt()
+    assert encrypt()
+    for home, reason in (("relative", "must be an absolute path"), (tmp_path / "absent", "is no home")):
+        with pytest.raises(RuntimeError, match=reason):
+            encrypt(QUORATE_HOME=str(home))
+
+    passphrase = {"QUORATE_PASSPHRASE_FILE": str(write_secret(tmp_path / "passphrase", "open sesame, sir"))}
+    sealed, name = tmp_path / "sealed", f"sender-{key.name}"
+    options = (f"--dir={sealed}", f"--name={name}", f"--roster={cluster.home}/roster.json", "--passphrase")
+    card = run(BIN / "quorate", "client", "keygen", *options, env=passphrase).stdout.decode().split()[0]
+    cluster.operator("client", "add", card)
+    assert eventually(lambda: encrypt(QUORATE_HOME=str(sealed), **passphrase))
+    cluster.operator("client", "revoke", name)
+    with pytest.raises(RuntimeError, match="cannot tell"):
+        encrypt(QUORATE_HOME=str(sealed), **passphrase)
+
+    cluster.operator("key", "schedule-deletion", key.name, "--yes")
+    with pytest.raises(RuntimeError, match="scheduled for deletion"):
+        encrypt()
+    with pytest.raises(RuntimeError, match=r"exited with 3.*deletion"):
+        cluster.client("key", "show", key.name, "--age")
+    assert encrypt(QUORATE_AGE_OFFLINE="1")
+
+
 def test_sender_with_a_home_hints_at_a_rotation(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:
     env = {"QUORATE_HOME": str(cluster.home), "SOPS_AGE_KEY_FILE": str(key.identity)}
     file = write_secret(tmp_path / "a.yaml", key.encrypt("sops"))

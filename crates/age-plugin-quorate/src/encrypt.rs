@@ -19,7 +19,7 @@ pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Resu
     let mut takes_labels = false;
     for command in age.receive_commands()? {
         match command.words()[..] {
-            ["add-recipient", text] => match sender::checked_recipient(text).await {
+            ["add-recipient", text] => match sender::checked_recipient(text, &mut age).await {
                 Ok((recipient, hint)) => {
                     if let Some(hint) = hint {
                         age.call("msg", hint.as_bytes())?;

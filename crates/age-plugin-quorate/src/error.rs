@@ -28,6 +28,12 @@ pub enum Error {
     /// Nodes would refuse to decrypt a new file.
     #[error("key {0} is disabled or scheduled for deletion, as a whole or in this version")]
     Disabled(quorate_sdk::KeyName),
+    /// The sender has a home, and cannot learn with it whether nodes would decrypt a new file.
+    #[error(
+        "cannot tell whether the key is still enabled: {0}; to encrypt without this check, set \
+         QUORATE_AGE_OFFLINE=1"
+    )]
+    Unchecked(Box<Self>),
     /// The recipient has no certificate, and one is required.
     #[error("the recipient has no certificate: ask for `age-plugin-quorate --recipient NAME`")]
     Uncertified,

@@ -1,7 +1,9 @@
 //! The client that an identity points to.
 
 use crate::{Error, Identity, connection::Connection};
-use quorate_sdk::{Claims, Client, Home, JOURNAL_VARIABLE, STATE_VARIABLE, Zeroizing, file};
+use quorate_sdk::{
+    Claims, Client, Home, HomeError, JOURNAL_VARIABLE, STATE_VARIABLE, Zeroizing, file,
+};
 use std::{
     env,
     path::{Path, PathBuf},
@@ -19,7 +21,7 @@ pub(crate) fn client(home: &Home, age: Option<&mut Connection<'_>>) -> Result<Cl
         builder = builder.passphrase(passphrase(home, age)?.as_slice());
     }
     // age passes no options to a plugin.
-    if env::var_os("QUORATE_DIRECT").is_some_and(|value| value == "1" || value == "true") {
+    if is_set("QUORATE_DIRECT") {
         builder = builder.direct();
     }
     let claims = Claims::from_pairs([("gateway", "age")]).expect("is within the limits");
@@ -28,9 +30,7 @@ pub(crate) fn client(home: &Home, age: Option<&mut Connection<'_>>) -> Result<Cl
 
 /// Returns the home of an identity's cluster.
 pub(crate) fn find_home(identity: &Identity) -> Result<Home, Error> {
-    // The SDK reads these variables itself, and would accept a relative path.
-    variable(STATE_VARIABLE)?;
-    variable(JOURNAL_VARIABLE)?;
+    refuse_relative_state()?;
     // The variable comes first, so that one identity file works on machines with other paths.
     let result =
         variable("QUORATE_HOME").and_then(|dir| open(identity, &dir.ok_or(Error::NoHome)?));
@@ -43,6 +43,34 @@ pub(crate) fn find_home(identity: &Identity) -> Result<Home, Error> {
         (Err(error @ Error::Home(_)), Some(dir)) => open(identity, dir).or(Err(error)),
         (result, _) => result,
     }
+}
+
+/// Returns a sender's home of an identity's cluster, if there is one where `quorate` would look. A
+/// home that does not open may be that one, so it is an error.
+pub(crate) fn senders_home(identity: &Identity) -> Result<Option<Home>, Error> {
+    let usual = env::home_dir().map(|dir| dir.join(".quorate"));
+    let usual = usual.filter(|dir| dir.is_absolute() && dir.exists());
+    let named = variable("QUORATE_HOME")?;
+    for dir in named.iter().chain(&usual) {
+        refuse_relative_state()?;
+        match open(identity, dir) {
+            Err(Error::OtherCluster(_)) => {}
+            Err(Error::Home(HomeError::Absent(_))) if Some(dir) != named.as_ref() => {}
+            result => return result.map(Some),
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether a switch in the environment is on.
+pub(crate) fn is_set(name: &str) -> bool {
+    env::var_os(name).is_some_and(|value| value == "1" || value == "true")
+}
+
+/// The SDK reads these variables itself, and would accept a relative path.
+fn refuse_relative_state() -> Result<(), Error> {
+    variable(STATE_VARIABLE)?;
+    variable(JOURNAL_VARIABLE).map(drop)
 }
 
 fn open(identity: &Identity, dir: &Path) -> Result<Home, Error> {

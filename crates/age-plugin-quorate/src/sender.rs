@@ -1,37 +1,65 @@
 //! A sender's checks before it encrypts: whose key is this, and will nodes still decrypt with it?
 
-use crate::{CertifiedRecipient, Error, Identity, Recipient, home};
+use crate::{CertifiedRecipient, Error, Identity, Recipient, connection::Connection, home};
 use quorate_sdk::{Client, EncryptionKey, Key};
-use std::{env, time::Duration};
+use std::{env, pin::pin, time::Duration};
 
 /// Parses a recipient, and refuses it if the sender can know that it is foreign or unusable.
 /// Also returns a hint for the user if the key has a newer version.
-pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<String>), Error> {
+pub(crate) async fn checked_recipient(
+    text: &str,
+    age: &mut Connection<'_>,
+) -> Result<(Recipient, Option<String>), Error> {
     let recipient = match env::var_os("QUORATE_AGE_CLUSTERS") {
         // An empty or mistyped list matches nothing, so a mistake cannot turn the check off.
         Some(trusted) => trusted_recipient(text, &trusted.to_string_lossy())?,
         None => text.parse()?,
     };
-    let home = home::find_home(&Identity::new(&recipient, None));
-    // Without the connection to age, this optional check never prompts for a passphrase.
-    let Ok(client) = home.and_then(|home| home::client(&home, None)) else {
+    if home::is_set("QUORATE_AGE_OFFLINE") {
         return Ok((recipient, None));
-    };
-    let key = &recipient.0;
-    let lookup = async {
+    }
+    match check_with_home(&recipient, age).await {
+        Ok(hint) => Ok((recipient, hint)),
+        Err(error @ (Error::Disabled(_) | Error::NotHybrid(_))) => Err(error),
+        Err(error) => Err(Error::Unchecked(Box::new(error))),
+    }
+}
+
+/// Checks a recipient as any client would, if the sender has a home of its cluster.
+async fn check_with_home(
+    recipient: &Recipient,
+    age: &mut Connection<'_>,
+) -> Result<Option<String>, Error> {
+    let Some(home) = home::senders_home(&Identity::new(recipient, None))? else { return Ok(None) };
+    let (client, key) = (home::client(&home, Some(age))?, &recipient.0);
+    let mut lookup = pin!(async {
         let (version, hint) =
             tokio::join!(check_version(&client, key), rotation_hint(&client, key));
-        version.and(hint)
-    };
-    match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
-        Ok(Ok(hint)) => Ok((recipient, hint)),
-        Ok(Err(error @ (Error::Disabled(_) | Error::NotHybrid(_)))) => Err(error),
-        // Encryption to a recipient needs no home, no grant and no network.
-        _ => match client.refuse_seen_retirement(key.name(), key.version()) {
-            Ok(()) => Ok((recipient, None)),
-            Err(_) => Err(Error::Disabled(key.name().clone())),
-        },
+        version.map(|()| hint.unwrap_or_default())
+    });
+    match tokio::time::timeout(LOOKUP_TIMEOUT, &mut lookup).await {
+        Ok(Err(Error::Client(error))) if error.is_outage() => {
+            if is_vouched_for(&client, key)? {
+                Ok(None)
+            } else {
+                Err(error.into())
+            }
+        }
+        Ok(result) => result,
+        Err(_) if is_vouched_for(&client, key)? => Ok(None),
+        // Only the cluster can tell, and it may just be slow.
+        Err(_) => lookup.await,
     }
+}
+
+/// Returns whether the home's knowledge of the key is recent enough to stand in for the cluster.
+/// Refuses a version that it has seen retired.
+fn is_vouched_for(client: &Client, key: &EncryptionKey) -> Result<bool, Error> {
+    let name = key.name();
+    client
+        .refuse_seen_retirement(name, key.version())
+        .map_err(|_| Error::Disabled(name.clone()))?;
+    Ok(client.pinned_key(name.as_str())?.is_some_and(|known| known.check_knowledge().is_ok()))
 }
 
 /// Refuses a retired version, and a recipient that somebody has assembled from the point of a hybrid one.
@@ -72,5 +100,5 @@ pub(crate) fn check_state(key: &Key) -> Result<(), Error> {
     })
 }
 
-/// The longest delay for a sender that has a home and is offline. A lookup takes few round trips.
+/// The longest delay for an offline sender whose home knows the key. A lookup takes few round trips.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
