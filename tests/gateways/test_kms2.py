@@ -43,10 +43,10 @@ def messages(tmp_path_factory: pytest.TempPathFactory) -> ModuleType:
 
 
 class Plugin:
-    def __init__(self, launch: Launcher, messages: ModuleType, key: str) -> None:
+    def __init__(self, launch: Launcher, messages: ModuleType, key: str, *flags: str) -> None:
         self.messages = messages
         self.socket = launch.path / f"{secrets.token_hex(4)}.sock"
-        options = (f"--socket={self.socket}", f"--key={key}", "--refresh-ms=200")
+        options = (f"--socket={self.socket}", f"--key={key}", "--refresh-ms=200", *flags)
         self.server = launch.gateway("kms2", *options, endpoint=self.socket)
 
     def call(self, method: str, **fields: Any) -> Any:
@@ -162,6 +162,16 @@ def test_key_id_follows_versions_not_epochs(cluster: Cluster, launch: Launcher, 
         assert plugin.decrypt(plugin.call("Encrypt", plaintext=seed)) == seed
 
     restart_under_load(plugin.server, round_trip)
+
+
+def test_wrapping_plugin_refuses_forgeable_seeds(
+    cluster: Cluster, launch: Launcher, messages: ModuleType
+) -> None:
+    public, wrapping = cluster.create_key(), cluster.create_key("wrap")
+    seed = Plugin(launch, messages, public).call("Encrypt", plaintext=b"seed")
+    with pytest.raises(grpc.RpcError, match=f"add --old-key {public}"):
+        Plugin(launch, messages, wrapping).decrypt(seed)
+    assert Plugin(launch, messages, wrapping, f"--old-key={public}").decrypt(seed) == b"seed"
 
 
 @pytest.mark.large

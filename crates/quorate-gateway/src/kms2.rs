@@ -28,13 +28,18 @@ pub(crate) struct Settings {
     /// The key for new data. Old data is decrypted with the key that it names [default: kubernetes]
     #[arg(long, value_name = "NAME")]
     key: Option<String>,
+    /// An earlier key with the purpose decrypt whose data still opens although --key wraps; repeatable
+    #[arg(long, value_name = "NAME")]
+    #[serde(default)]
+    old_key: Vec<String>,
 }
 
 /// Checks the settings and starts to serve.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
     let key =
         settings.key.as_deref().unwrap_or("kubernetes").parse().map_err(StartError::config)?;
-    let plugin = Plugin { door: door.clone(), key };
+    let old_keys = settings.old_key.iter().map(|name| name.parse().map_err(StartError::config));
+    let plugin = Plugin { door: door.clone(), key, old_keys: old_keys.collect::<Result<_, _>>()? };
     let service =
         KeyManagementServiceServer::new(plugin.clone()).max_decoding_message_size(MAX_MESSAGE);
     let router = Routes::new(service).into_axum_router();
@@ -53,6 +58,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
 struct Plugin {
     door: Door,
     key: KeyName,
+    old_keys: Vec<KeyName>,
 }
 
 #[tonic::async_trait]
@@ -164,8 +170,30 @@ impl Plugin {
             let reason = format!("wrong key id: the ciphertext belongs to {key_id}");
             return Err(Failure::new(FailureKind::BadCiphertext, reason));
         }
+        self.refuse_forgeable(&name, version).await?;
         let seed = client.decrypt(&request.ciphertext, &Protocol::KUBERNETES.context()).await?;
         Ok(DecryptResponse { plaintext: Bytes::from_owner(seed) })
+    }
+
+    /// Anybody can encrypt a seed under a public key, and forge Secrets with it. Whoever has chosen a
+    /// key that wraps relies on being safe from that.
+    async fn refuse_forgeable(&self, name: &KeyName, version: KeyVersion) -> Result<(), Failure> {
+        if *name == self.key || self.old_keys.contains(name) {
+            return Ok(());
+        }
+        let backend = self.door.backend();
+        let used = backend.client().version_record(name.as_str(), version).await?;
+        if used.public().purpose != Purpose::Decrypt
+            || backend.key(self.key.as_str()).await?.public().purpose == Purpose::Decrypt
+        {
+            return Ok(());
+        }
+        let reason = format!(
+            "the seed belongs to key {name}, under which anybody can encrypt, and not to {}: if \
+             {name} was this plugin's --key, add --old-key {name} until its data is rewritten",
+            self.key
+        );
+        Err(Failure::new(FailureKind::WrongPurpose, reason))
     }
 
     fn client<T>(&self, request: &Request<T>, uid: &str) -> Result<Client, Failure> {

@@ -2,6 +2,8 @@
 image: ""
 # The key under which the API servers encrypt.
 key: kubernetes
+# Earlier keys with the purpose decrypt whose data still opens although `key` wraps.
+oldKeys: []
 # The client's home on each machine, owned by root.
 homeDir: /var/lib/quorate-kms2
 # The folder for kms2.sock on each machine.

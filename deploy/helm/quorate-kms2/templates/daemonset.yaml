@@ -40,6 +40,9 @@ spec:
             - --home=/var/lib/quorate-kms2
             - --socket=/run/quorate-kms2/kms2.sock
             - --key={{ .Values.key }}
+            {{- range .Values.oldKeys }}
+            - --old-key={{ . }}
+            {{- end }}
             - --metrics-listen=127.0.0.1:{{ .Values.metricsPort }}
           # A restart does not bring a quorum back, so only readiness depends on the quorum.
           livenessProbe:
