@@ -312,6 +312,15 @@ def test_a_name_tries_all_enabled_versions(cluster: Cluster, kms: Any) -> None:
     assert eventually(lambda: kms.decrypt(KeyId=name, **blob))["Plaintext"] == SECRET
 
 
+def test_transit_refuses_the_key_as_an_old_key(launch: Launcher) -> None:
+    # The gateway refuses before it would ask the old server.
+    flags = (f"--old-server=http://127.0.0.1:{free_port()}", f"--old-key={KEY}", "--old-token-file")
+    gateway = start_gateway(launch, *flags, write_secret(launch.path / "old", "token"))
+    for route, body in (("encrypt", {"plaintext": "YQ=="}), ("decrypt", {"ciphertext": "vault:v1:YQ=="})):
+        response = gateway.request("PUT", f"{route}/{KEY}", body)
+        assert response.status_code == 503 and "--old-key cannot work" in response.text
+
+
 def test_xks_and_kubernetes_refuse_the_key(launch: Launcher) -> None:
     credentials, socket = launch.path / "credentials", launch.path / "kms2.sock"
     aws = XksClient.create(free_port(), credentials)

@@ -14,21 +14,30 @@ use std::sync::{Arc, atomic::Ordering};
 
 impl OldKeys {
     /// Refuses the requests from which programs learn the newest version, while that is too low.
-    /// Decryptions lose nothing, and rotations are the remedy.
+    /// Decryptions lose nothing, and rotations are the remedy. A listed RSA-OAEP key is not used at all.
     pub(in crate::transit) async fn refuse_overlap(
         &self,
         operation: KeyOperation,
         request: &KeyRequest<'_>,
     ) -> Result<(), Failure> {
-        use KeyOperation::{DataKey, Encrypt, Read, Rewrap};
-        if !matches!(operation, Read | Encrypt | Rewrap | DataKey { .. }) {
+        use KeyOperation::{DataKey, Decrypt, Encrypt, Read, Rewrap};
+        if !matches!(operation, Read | Encrypt | Decrypt | Rewrap | DataKey { .. }) {
             return Ok(());
         }
-        let entry = request.find(Source::Cache).await?.filter(|entry| !entry.is_oaep());
-        let Some(entry) = entry else { return Ok(()) };
-        let Some(old_key) = self.get(entry.key.name()).filter(|key| !key.is_overlap_allowed) else {
+        let Some(entry) = request.find(Source::Cache).await? else { return Ok(()) };
+        let name = entry.key.name();
+        let Some(old_key) = self.get(name) else { return Ok(()) };
+        if entry.is_oaep() {
+            let reason = format!(
+                "--old-key cannot work for {name}: the old ciphertexts of an RSA-OAEP key look like \
+                 its own; import the old key and drop the option, or move to a key that wraps"
+            );
+            // After a 400, callers would give their data up.
+            return Err(Failure::new(FailureKind::Unavailable, reason));
+        }
+        if old_key.is_overlap_allowed || matches!(operation, Decrypt) {
             return Ok(());
-        };
+        }
         // Otherwise the first requests after a start would pass unchecked.
         old_key.first_look.get_or_init(|| old_key.look(entry.key.name())).await;
         let Some(reason) = old_key.overlap(&entry.key) else { return Ok(()) };
