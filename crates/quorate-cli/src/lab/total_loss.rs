@@ -64,6 +64,15 @@ pub(super) async fn back_up(
     Ok(generations.last().map_or(0, |newest| newest.versions()))
 }
 
+/// Ends the backups whose seeds a recovery has spent. Until then the cluster creates no key.
+pub(super) async fn end_backups(cluster: &LocalCluster) -> Result<(), Failure> {
+    let operator = operator(cluster)?;
+    let backups = Backups::new(&operator);
+    let mut order = backups.stop().await?;
+    backups.sign(&mut order)?;
+    Ok(backups.submit(&order).await?)
+}
+
 /// Stops the cluster, and deletes the home of every node.
 pub(super) async fn wipe(cluster: &mut LocalCluster) -> Result<(), Failure> {
     cluster.stop().await;

@@ -56,6 +56,7 @@ impl Stage {
         )?;
         self.story.work("confirming and decrypting …");
         restoration.confirm(&self.cluster, &dealings).await?;
+        total_loss::end_backups(&self.cluster).await?;
         let is_intact = self.decrypt_file(&self.sealed).await?;
         self.story
             .check("Confirmed: the same client decrypts the same file, byte for byte.", is_intact)
