@@ -449,7 +449,7 @@ fn stored_pages_and_declarations_hold() {
     signatures_hold(&cluster);
     clients_are_who_they_were(&cluster);
     opens(&cluster, "lenient");
-    is_refused(&cluster, "claimed", "remembered");
+    assert_has(&text(cluster.operator(&["freeze", "list"])), "remembered");
 
     let page =
         json_lines(&ok(cluster.client(&["decrypt", "--jsonl"], &made(&cluster, "page.jsonl"))));

@@ -197,8 +197,8 @@ fn earlier_programs_are_shown_nothing_hybrid() {
     for (key, purpose) in [("old/a", "decrypt"), ("shop/a", "decrypt"), ("shop/s", "sign")] {
         ok(&run(cluster, "client", &format!("key create {key} --purpose {purpose}")));
     }
-    report(cluster, "key create plain --purpose decrypt --client client");
-    report(cluster, "key create new --purpose decrypt --client client --hybrid");
+    propose(cluster, "key create plain --purpose decrypt --client client");
+    propose(cluster, "key create new --purpose decrypt --client client --hybrid");
 
     let home = Home::open(cluster.home(ALICE)).unwrap();
     let coordinator = &home.cluster().roster().coordinators[0];
