@@ -273,6 +273,46 @@ def test_kept_key_follows_its_state_and_expires(fake: FakeCluster, link: Link) -
         kept.encrypt(b"hello")
 
 
+@pytest.mark.parametrize("revision", [0, 1])
+def test_only_the_members_lower_a_state_that_they_have_signed(
+    fake: FakeCluster, link: Link, monkeypatch: pytest.MonkeyPatch, revision: int
+) -> None:
+    signed: KeyState | None = KeyState("demo", 2, disabled=None)
+
+    def members(*_: Any) -> tuple[KeyState, list[Any]]:
+        if signed is None:
+            raise PartyError(link.party, "too few nodes agree")
+        return signed, []
+
+    def denied(request: Any) -> Any:
+        raise PartyError(link.party, "not granted", denied=True)
+
+    def refuses(client: Client) -> None:
+        with pytest.raises(RefusedError, match="is disabled"):
+            client.encrypt("demo", b"hello")
+
+    monkeypatch.setattr("quorate._retirement.ask_members", members)
+    with monkeypatch.context() as patch:
+        patch.setattr(link, "KeyState", denied)
+        refuses(client := client_of(fake, link))
+    pin = fake.home / "pins/demo@confirmed"
+    kept, signed = pin.read_text(), None
+    link.states = [fake.state("demo", revision)] if revision else []
+    refuses(client)
+    refuses(client_of(fake, link, now=NOW + DAY))
+    assert pin.read_text() == kept  # neither erased nor confirmed anew
+
+    signed = KeyState("demo", revision)  # operators have voided revision 2
+    client_of(fake, link).encrypt("demo", b"hello")
+    signed = None
+    client_of(fake, link).encrypt("demo", b"hello")
+
+    # A client that has got a grant needs no members.
+    pin.write_text(kept)
+    link.states = [fake.state("demo", 3)]
+    client_of(fake, link).encrypt("demo", b"hello")
+
+
 def test_hold_of_a_recovery_stops_no_encryption() -> None:
     def refuses(revision: int) -> bool:
         return refusal(KeyState("demo", revision, disabled=None), 1, now=NOW, receipts=0, nodes=3) is not None

@@ -60,8 +60,25 @@ class Watch:
         #: The public keys of the versions that a seal has voided.
         self.void: set[bytes] = set()
 
+    def is_rollback(self, shown: KeyState, asked: float, pinned: KeyState | None) -> bool:
+        """Returns whether an answer to a question from the time `asked` ranks below what was known by then.
+
+        The state `pinned` does not count: its order has guarded it.
+        """
+        with self._lock:
+            seen, confirmed = [self.state] if self._learned <= asked else [], self._confirmed
+        # Another process may have learned more.
+        with contextlib.suppress(HomeError):
+            pin = self._home.confirmation_pin(shown.name)
+            if pin and pin[0].name == shown.name and (confirmed is None or confirmed.wall < pin[1] / 1000):
+                seen.append(pin[0])
+        return any(shown.rank < state.rank and state != pinned for state in seen)
+
     def learn(self, key: Key, state: KeyState, asked: float, *, is_confirmed: bool) -> None:
-        """Takes a state that the cluster has shown in answer to a question from the time `asked`."""
+        """Takes a state that the cluster has shown in answer to a question from the time `asked`.
+
+        Unless `t` members have signed it, the caller first rules out a rollback.
+        """
         with self._lock:
             # Operators can void a revision, so a lower one may be the truth, unless its answer was overtaken.
             if state.rank < self.state.rank and self._learned > asked:

@@ -432,6 +432,11 @@ class Client(_Records):
         watch, asked = self._watches.get(key.name), time.monotonic()
         try:
             shown = ask()
+            is_local = key.purpose in _LOCAL
+            if shown and is_local and watch.is_rollback(shown.state(key.name), asked, shown.pinned):
+                # Only the members can lower a state, so they are asked as after a denial.
+                text = f"shows an earlier state of key {key.name} than its nodes have signed"
+                raise PartyError("the cluster", text, denied=True)
         except PartyError as error:
             failure = self._learn_from_members(key) if error.denied else error
             if failure is None:

@@ -132,6 +132,9 @@ class Shown:
     has_majority: bool = True
     #: Their number.
     heard: int = 0
+    #: The public part of the order that was pinned before. A lower state has passed it only if a seal or a
+    #: recovery has voided it.
+    pinned: KeyState | None = None
 
     def state(self, name: str) -> KeyState:
         return self.orders[name].state if name in self.orders else KeyState(name)
@@ -239,6 +242,8 @@ class States:
             known = orders.get(order.state.name)
             if known is None or known.state.rank < order.state.rank:
                 orders[order.state.name] = order
+        before = self._again(self._home.state_pin(name), f"the state of key {name}")
+        pinned = None if before is None else before.state.public_part()
         orders = {key: self._never_back(link, order, timeout) for key, order in orders.items()}
         seen = None if name in orders else self._pinned(link, name, timeout)
         if seen is not None and self._verdicts.predates_recovery(seen.signed):
@@ -253,7 +258,8 @@ class States:
         receipts = (_destroyed_versions(self._cluster(), said.receipt) for said in answer.nodes[:MAX_NODES])
         heard = {said.node for said in answer.nodes[:MAX_NODES] if not said.reason}
         has_majority = 2 * len(heard) > len(self._cluster().roster.nodes)
-        return Shown(orders, self._receipts(answer), frozenset().union(*receipts), has_majority, len(heard))
+        destroyed_versions = frozenset[tuple[int, str, int]]().union(*receipts)
+        return Shown(orders, self._receipts(answer), destroyed_versions, has_majority, len(heard), pinned)
 
     def _confirm(self, link: Link, order: StateOrder) -> None:
         """Refuses a holder's order that is not pinned, unless `t` nodes sign that they hold it."""
