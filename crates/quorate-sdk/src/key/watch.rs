@@ -156,7 +156,24 @@ impl Watch {
         Err(Error::party("the cluster", Fault::unavailable(text)))
     }
 
-    /// Takes a state that the cluster has shown in answer to a question from the time `asked`.
+    /// Returns whether an answer to a question from the time `asked` ranks below what this client or its
+    /// home (`stored`) knew by then. A state among `pinned` does not count: its order has guarded it.
+    pub(crate) fn is_rollback(
+        &self,
+        shown: &SetKeyState,
+        asked: Instant,
+        stored: Option<(SetKeyState, Millis)>,
+        pinned: &[SetKeyState],
+    ) -> bool {
+        let known = self.known();
+        let own = known.learned.is_none_or(|at| at <= asked).then_some(&known.state);
+        let stored = stored.filter(|(_, at)| known.confirmed.is_none_or(|own| own.wall < *at));
+        let mut seen = own.into_iter().chain(stored.as_ref().map(|(state, _)| state));
+        seen.any(|seen| shown.rank() < seen.rank() && !pinned.contains(seen))
+    }
+
+    /// Takes a state that the cluster has shown in answer to a question from the time `asked`. Unless
+    /// `t` members have signed it, the caller first rules out [a rollback](Self::is_rollback).
     pub(crate) fn learn(&self, state: &SetKeyState, asked: Instant, is_confirmed: bool) {
         let mut known = self.known();
         // Operators can void a revision, so a lower one may be the truth, unless its answer was overtaken.
@@ -381,6 +398,21 @@ mod tests {
         assert!(stops_encryption(&public_part(&hold), KeyVersion::FIRST));
         assert!(is_retired(&hold, second) && !stops_encryption(&hold, second));
         assert!(stops_encryption(&disabled(2_000_001), second));
+    }
+
+    #[test]
+    fn lower_answer_is_a_rollback_unless_its_pin_has_given_way() {
+        let watch = Watch::new(initial().name, || Millis(5));
+        let is_rollback = |stored: Option<u64>, pinned: &[SetKeyState]| {
+            let stored = stored.map(|at| (disabled(1), Millis(at)));
+            watch.is_rollback(&initial(), Instant::now(), stored, pinned)
+        };
+        assert!(!is_rollback(None, &[]) && is_rollback(Some(1), &[]));
+        watch.learn(&disabled(1), Instant::now(), true);
+        assert!(is_rollback(None, &[]) && !is_rollback(None, &[disabled(1)]));
+        watch.learn(&initial(), Instant::now(), true);
+        assert!(!is_rollback(Some(1), &[]), "the members have signed the lower state since");
+        assert!(is_rollback(Some(9), &[]), "another process has learned more");
     }
 
     #[test]

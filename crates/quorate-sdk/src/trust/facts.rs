@@ -136,7 +136,12 @@ impl Inner {
         Box::pin(async move {
             let asked = std::time::Instant::now();
             let verified = self.look_up(fetch, verify).await?;
-            self.learn(name, &verified.0, asked);
+            if !self.learn(name, &verified.0, asked) {
+                // As after a denial, the caller follows up with the key's members.
+                let text =
+                    format!("shows an earlier state of key {name} than its nodes have signed");
+                return Err(Error::party("the cluster", Fault::denied(text)));
+            }
             Ok(verified)
         })
     }

@@ -19,10 +19,12 @@ use crate::{
         facts::or_none,
     },
 };
+use quorate_board::retirement::public_part;
 use quorate_rpc::{BoxFuture, Deadline, Fault, FaultKind};
 use quorate_types::{
-    Destroyed, DestroyedReceipt, Disabled, Format, Hash, KeyName, KeyVersion, Millis, NodeIndex,
-    OrderError, SetKeyState, SignedOrder, VerifiedOrder, version_deletion::VersionReceipt,
+    Action, Destroyed, DestroyedReceipt, Disabled, Format, Hash, KeyName, KeyVersion, Millis,
+    NodeIndex, Order, OrderError, SetKeyState, SignedOrder, VerifiedOrder,
+    version_deletion::VersionReceipt,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -152,6 +154,9 @@ pub(super) struct VerifiedStates {
     nodes: Vec<NodeKeyState>,
     receipts: Vec<VersionReceipt>,
     key_receipts: Vec<DestroyedReceipt>,
+    /// The public parts of the orders that were pinned before. A lower state has passed them only if a
+    /// seal or a recovery has voided them.
+    pub(super) pinned: Vec<SetKeyState>,
 }
 
 impl VerifiedStates {
@@ -335,7 +340,14 @@ impl Inner {
             }
         }
         // A pin gives way to a lower revision only if the seal proves it void.
+        let mut pinned = Vec::new();
         for name in orders.keys().chain([name]) {
+            if let Some(pin) = self.pins.state(name)?
+                && let Ok(Order { action: Action::SetKeyState(state), .. }) =
+                    Order::from_bytes(&pin.order.0.body)
+            {
+                pinned.push(public_part(&state));
+            }
             if let Some(pinned) = self.pinned_state(name)? {
                 self.believes(transport, Judged::Order(&pinned)).await?;
                 if self.predates_recovery(&pinned) {
@@ -365,7 +377,7 @@ impl Inner {
         let key_receipts: Vec<_> =
             reports.iter().filter_map(|r| self.key_receipt(name, r)).collect();
         let nodes = reports.into_iter().map(|report| node_state(report, &key_receipts)).collect();
-        Ok(VerifiedStates { orders, nodes, receipts, key_receipts })
+        Ok(VerifiedStates { orders, nodes, receipts, key_receipts, pinned })
     }
 
     /// Explains why a party shows no state of a key, although `seen` is pinned.

@@ -141,26 +141,35 @@ impl Inner {
         }
     }
 
-    /// Learns from the verified answer to a question about a name or an alias.
-    pub(super) fn learn(&self, name: &KeyName, shown: &VerifiedStates, asked: Instant) {
+    /// Learns from the verified answer to a question about a name or an alias. Returns `false` if it
+    /// goes back behind a known state, which only the key's members can then lower.
+    pub(super) fn learn(&self, name: &KeyName, shown: &VerifiedStates, asked: Instant) -> bool {
         let nodes = self.cluster().roster().nodes.len();
         let learn = |state: &SetKeyState| {
+            let watch = self.watch(&state.name);
+            let pin = self.pins.confirmation(&state.name).ok().flatten();
+            let stored = pin.filter(|pin| pin.state.name == state.name).map(|p| (p.state, p.at));
+            if watch.is_rollback(state, asked, stored, &shown.pinned)
+                && self.newest_known(&state.name).is_none_or(|key| is_local(&key))
+            {
+                return false;
+            }
             // Nodes that are enough to serve a key can also show its changes.
             let is_served =
                 |key: Key| shown.heard() >= key.public().committee.threshold().as_usize();
             let is_confirmed =
                 !shown.lacks_nodes(nodes) || self.newest_known(&state.name).is_some_and(is_served);
-            let watch = self.watch(&state.name);
             watch.learn(state, asked, is_confirmed);
             // Receipts are verified only under the key's own name.
             if state.name == *name {
                 watch.note_destruction(shown.destruction(nodes));
             }
+            true
         };
-        shown.states().for_each(learn);
         if shown.states().next().is_none() {
-            learn(&SetKeyState::initial(name.clone()));
+            return learn(&SetKeyState::initial(name.clone()));
         }
+        shown.states().filter(|state| !learn(state)).count() == 0
     }
 
     /// Follows up on a question about a key's state that has failed: a client without a grant asks the

@@ -2,13 +2,19 @@
 
 use super::{PLAINTEXT, refused};
 use quorate_client::{
-    CacheLimits, Client, DataKeyCache, EncryptionContext, Error, Key, KeyVersion, ToUnwrap, ToWrap,
-    rsa::Oaep, types::Millis,
+    CacheLimits, Client, CoordinatorTransport, DataKeyCache, Deadline, EncryptionContext, Error,
+    Fault, Home, Key, KeyVersion, ToUnwrap, ToWrap,
+    rsa::Oaep,
+    transport::{BoxFuture, KeyStates, Transport},
+    types::{KeyName, Millis, NodeIndex},
 };
 use quorate_tests::{Cluster, Tap, eventually, ok};
 use std::{
     io,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, SystemTime},
 };
 use tokio::runtime::Runtime;
@@ -131,6 +137,68 @@ fn clients_without_a_grant_refuse_retired_versions() {
 
     cluster.stop_coordinator_hard();
     refused(&cluster.client(&encrypt, PLAINTEXT), 3);
+}
+
+/// A coordinator that shows no state of any key, and may withhold the members' answers too.
+struct Blank {
+    real: CoordinatorTransport,
+    relays_members: bool,
+}
+
+impl Transport for Blank {
+    quorate_tests::forward!(real: rosters, key, evaluate);
+
+    fn party(&self) -> String {
+        "blank".into()
+    }
+
+    fn key_state(&self, _: KeyName, _: Deadline) -> BoxFuture<'_, Result<KeyStates, Fault>> {
+        Box::pin(async { Ok(KeyStates::default()) })
+    }
+
+    fn news(
+        &self,
+        node: NodeIndex,
+        question: Vec<u8>,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        if self.relays_members {
+            return self.real.news(node, question, deadline);
+        }
+        Box::pin(async { Err(Fault::unavailable("withheld")) })
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn only_the_members_lower_a_state_that_they_have_signed() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    let order = |line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
+    let encrypt = || cluster.client(&["encrypt", "--key", "k"], PLAINTEXT);
+    order("key create k --purpose decrypt --client client");
+    order("key ungrant k --client client");
+    order("key disable k");
+    refused(&encrypt(), 3);
+    let runtime = Runtime::new().unwrap();
+    let _inside = runtime.enter();
+    let home = Home::open(cluster.home("client")).unwrap();
+    let is_retired = |relays_members| {
+        let identity = home.identity(None).unwrap();
+        let real = CoordinatorTransport::all(&identity, home.cluster().roster(), &[]);
+        let blank = Arc::new(Blank { real: real.unwrap().remove(0), relays_members });
+        let client = Client::builder().home(home.dir()).transport(blank).build().unwrap();
+        runtime.block_on(client.key("k")).unwrap().is_retired()
+    };
+    let pin = home.dir().join("pins/k@confirmed");
+    let signed = std::fs::read(&pin).unwrap();
+    assert!(is_retired(false) && is_retired(true));
+    assert_eq!(std::fs::read(&pin).unwrap(), signed);
+
+    order("key enable k");
+    assert!(!is_retired(true));
+    std::fs::write(&pin, signed).unwrap();
+    order("key grant k --client client");
+    assert!(encrypt().status.success());
 }
 
 #[test]

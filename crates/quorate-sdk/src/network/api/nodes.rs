@@ -100,11 +100,25 @@ impl NodesTransport {
         };
         // Ask half of the nodes, so that a lagging one does not hide the newest order.
         let outcome = self.pool.read(Read::Direct, &nodes, deadline, call).await;
-        if outcome.answers.is_empty() {
-            return Err(most_informative(outcome.failures));
-        }
-        Ok(outcome.answers)
+        unless_denied(outcome.answers, outcome.failures, nodes.len())
     }
+}
+
+/// Returns the answers of so many `nodes`, unless they are fewer than half and another node denies the
+/// question. A few nodes may have missed the end of a grant, and then also the state that came after it.
+fn unless_denied<T>(
+    answers: Vec<T>,
+    mut failures: Vec<(NodeIndex, Fault)>,
+    nodes: usize,
+) -> Result<Vec<T>, Fault> {
+    if answers.is_empty() {
+        return Err(most_informative(failures));
+    }
+    failures.retain(|(_, fault)| fault.kind == FaultKind::PermissionDenied);
+    if answers.len() < Read::Direct.quorum(nodes) && !failures.is_empty() {
+        return Err(most_informative(failures));
+    }
+    Ok(answers)
 }
 
 /// Fetches a node's roster chain, oldest roster first.
@@ -440,4 +454,22 @@ fn merge_pages(pages: Vec<KeysPage>) -> KeysPage {
 fn node(channel: Channel) -> NodeClient<Channel> {
     // Answers under several epochs may be larger than a request.
     bounded!(NodeClient::new(channel), MAX_CEREMONY_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_answers_do_not_outvote_a_denial() {
+        let read = |answers: u16, fault: Fault| {
+            let failures = (answers + 1..=5).map(|i| (NodeIndex::new(i).unwrap(), fault.clone()));
+            unless_denied(Vec::from_iter(0..answers), failures.collect(), 5).map_err(|f| f.kind)
+        };
+        for answers in 0..3 {
+            assert_eq!(read(answers, Fault::not_granted()), Err(FaultKind::PermissionDenied));
+        }
+        assert!(read(3, Fault::not_granted()).is_ok(), "two nodes have missed a new grant");
+        assert!(read(1, Fault::unavailable("down")).is_ok(), "an outage denies nothing");
+    }
 }
