@@ -692,9 +692,23 @@ fn reports_show_access_through_groups() {
     let say = |cluster: &Cluster, line: &str| run(cluster, "operator-1", line);
     ok(&say(&cluster, "group add web client"));
     ok(&say(&cluster, "key grant k --group web"));
-    let ungranted = say(&cluster, "key ungrant k --client client");
-    ok(&ungranted);
-    assert!(stderr(&ungranted).contains("quorate group remove web client"));
+    let bypassed = |line: &str| {
+        let output = say(&cluster, line);
+        assert_eq!(output.status.code(), Some(6), "{line}: {}", stderr(&output));
+        assert!(stderr(&output).contains("quorate group remove web client"), "{}", stderr(&output));
+        stderr(&output)
+    };
+    // This names the one operation that the group has too.
+    ok(&say(&cluster, "key grant k --client client --operations decrypt"));
+    let confine = "key grant k --client client --context app=x";
+    assert!(bypassed(confine).contains("under this grant"));
+    bypassed(confine);
+    // A group with the same condition is no way around it, but one without the limit is.
+    ok(&say(&cluster, "key grant k --group web --context app=x"));
+    ok(&say(&cluster, confine));
+    bypassed("key grant k --client client --per-day 3");
+    bypassed("key ungrant k --client client");
+    assert!(!ok(&say(&cluster, "key access k")).contains("3 items a day"));
     let listed = say(&cluster, "client list");
     assert!(ok(&listed).contains("the keys of group web") && stderr(&listed).is_empty());
     assert!(!ok(&say(&cluster, "key access k")).contains("UNPROVEN"));

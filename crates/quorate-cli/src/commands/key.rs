@@ -14,6 +14,7 @@ pub(crate) mod import;
 pub(crate) mod list;
 mod mandated;
 mod oaep;
+mod remaining;
 mod rights;
 pub(crate) mod rotate;
 pub(crate) mod schedule_rotation;

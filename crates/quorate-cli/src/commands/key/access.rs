@@ -1,8 +1,9 @@
 //! `quorate key grant|ungrant|access`: who may use a key, all versions of it.
 
+use super::remaining;
 use crate::{
     context::{Context, Reader},
-    error::Failure,
+    error::{Failure, code},
     io::{
         output::{Render, joined},
         prompt::confirmed,
@@ -23,7 +24,7 @@ use quorate_client::{
 };
 use quorate_types::{
     Action, Grantee, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose, Required,
-    Revised, SetAccess, group::GroupMember,
+    Revised, SetAccess,
 };
 use serde_json::{Value, json};
 use std::{
@@ -98,11 +99,47 @@ pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport
     grantees.extend(new.map(|(name, client)| Grantee::Client { client, name }));
     let unfinished = Unfinished::new(cx, &format!("grant {}", args.name))?;
     let next = Revision::new(&operator, current?, unfinished);
-    change(&operator, next, &args.order, &added.orders, |access| {
+    let mut bypasses = Vec::new();
+    let changed = change(&operator, next, &args.order, &added.orders, |access| {
         super::claims::warn_of_names(access, &grantees, &grant.added_claims);
-        Ok(admin.put_grants(access, grantees, &grant)?)
+        let before = access.clone();
+        admin.put_grants(access, grantees.clone(), &grant)?;
+        if args.confines() {
+            bypasses = remaining::of_conditions(&before, access, &grantees);
+        }
+        Ok(())
     })
-    .await
+    .await;
+    if bypasses.is_empty() {
+        return changed;
+    }
+    let shown = Box::pin(operator.client().access(&args.name)).await;
+    let how = format!("{} beyond these conditions", args.name);
+    despite(changed, remaining::lines(&bypasses, &shown, &how))
+}
+
+impl GrantArgs {
+    fn confines(&self) -> bool {
+        !(self.operations.is_empty() && self.context.is_empty() && self.claim.is_empty())
+            || self.per_minute.or(self.per_day).or(self.days).is_some()
+            || self.until.is_some()
+    }
+}
+
+/// Keeps a restriction from counting as a success while a group lets the client around it.
+fn despite(
+    changed: Result<ChangeReport, Failure>,
+    remains: Vec<String>,
+) -> Result<ChangeReport, Failure> {
+    match changed {
+        _ if remains.is_empty() => changed,
+        // The exit code of these says already that the command is not done.
+        Err(_) | Ok(ChangeReport::Ordered { written: Some(_), .. }) => {
+            remains.iter().for_each(|line| eprintln!("warning: {line}"));
+            changed
+        }
+        Ok(change) => Ok(ChangeReport::Bypassed { change: Box::new(change), remains }),
+    }
 }
 
 /// Objects to the conditions that this key's purpose or suite makes void.
@@ -185,28 +222,17 @@ pub(crate) async fn ungrant(cx: &Context, args: &KeyUngrant) -> Result<ChangeRep
         Box::pin(operator.client().access(&args.name)),
         Box::pin(Revision::read(&operator, &subject, Unfinished::new(cx, &command)?))
     );
-    let groups = shown.map(|access| access.groups).unwrap_or_default();
     let next = next?;
     let forks = next.current.served_by_forks();
-    change(&operator, next, &args.order, &[], |access| {
-        withdraw(access, &forks, &args.client, &args.group)?;
-        // Otherwise the command would seem to lock out a client that a group still lets in.
-        for group in groups.iter().filter(|g| !args.group.iter().any(|n| n == g.name.as_str())) {
-            let is_named = |member: &&GroupMember| {
-                args.client.iter().any(|n| n == member.name.as_str() || *n == member.client.to_string())
-            };
-            for GroupMember { name, .. } in group.members.iter().filter(is_named) {
-                eprintln!(
-                    "warning: {name} may still use {key} as a member of group {group}; to end that: \
-                     quorate group remove {group} {name}",
-                    key = args.name,
-                    group = group.name,
-                );
-            }
-        }
-        Ok(())
+    let mut bypasses = Vec::new();
+    let changed = change(&operator, next, &args.order, &[], |access| {
+        let withdrawn = withdraw(access, &forks, &args.client, &args.group);
+        // Also after a failure, since a repeated command finds the grant gone.
+        bypasses = remaining::of_withdrawal(access, &args.client);
+        Ok(withdrawn?)
     })
-    .await
+    .await;
+    despite(changed, remaining::lines(&bypasses, &shown, &args.name))
 }
 
 #[derive(Debug, Default, Args)]
@@ -379,11 +405,17 @@ pub(crate) enum ChangeReport {
         after: SetAccess,
         written: Option<String>,
     },
+    /// The change is in effect, and groups give back what it takes.
+    Bypassed {
+        change: Box<Self>,
+        remains: Vec<String>,
+    },
 }
 
 impl Render for ChangeReport {
     fn text(&self) -> String {
         match self {
+            Self::Bypassed { change, .. } => change.text(),
             Self::Continued(access) => {
                 format!("the change to the grants of {} is in effect", access.name)
             }
@@ -400,6 +432,7 @@ impl Render for ChangeReport {
 
     fn json(&self) -> Value {
         match self {
+            Self::Bypassed { change, .. } => change.json(),
             Self::Continued(access) | Self::Unchanged(access) => {
                 json!({ "done": true, "revision": access.revision })
             }
@@ -408,6 +441,12 @@ impl Render for ChangeReport {
                 joined([json!({ "done": true }), render::access::json_of(after)])
             }
         }
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        let Self::Bypassed { remains, .. } = self else { return None };
+        let text = format!("the grants are as ordered, but {}", remains.join("; "));
+        Some(Failure::with_code(code::ATTENTION, text))
     }
 }
 

@@ -115,7 +115,7 @@ pub(crate) async fn run(cx: &Context, command: &Group) -> Result<GroupReport, Fa
         }
         Group::Remove(GroupRemove { name, client: clients, order }) => {
             let operator = cx.up_to_date().await?;
-            change(&operator, name, order, unfinished()?, |group, served| {
+            let report = change(&operator, name, order, unfinished()?, |group, served| {
                 for text in clients {
                     // A member can be given by name or by public key.
                     let is_named =
@@ -132,7 +132,12 @@ pub(crate) async fn run(cx: &Context, command: &Group) -> Result<GroupReport, Fa
                 }
                 Ok(())
             })
-            .await
+            .await?;
+            eprintln!(
+                "note: a client keeps its own grants, and those of its other groups: quorate client \
+                 list"
+            );
+            Ok(report)
         }
         Group::Issuer(GroupIssuer { name, key, longest, revoke, order }) => {
             let operator = cx.up_to_date().await?;

@@ -99,9 +99,16 @@ fn access(
             continue;
         };
         found.extend(callers(key, old, new, when));
+        // A client may have a grant of its own and those of its groups, and any of them serves.
+        let is_group = |to: &Grantee| matches!(to, Grantee::Group(_));
+        let mut others = after.grants.iter().filter(|other| !other.to.matches(&old.to));
+        let overlaps = others.any(|other| is_group(&other.to) || is_group(&old.to));
+        let scope = if overlaps { " under this grant" } else { "" };
         let lost = conditions(old, new, purpose).into_iter();
         found.extend(
-            lost.map(|how| Consequence::new(&old.to, format!("can use key {key} {how}"), when)),
+            lost.map(|how| {
+                Consequence::new(&old.to, format!("can use key {key} {how}{scope}"), when)
+            }),
         );
         if let Some(end) = new.until.filter(|end| old.until.is_none_or(|old| *end < old)) {
             found.push(Consequence::new(&old.to, &whole, Onset::At(end)));
