@@ -264,6 +264,19 @@ def test_token_review_outlasts_one_503(site: Site) -> None:
     assert [method for method, _, _ in site.plain.seen].count("POST") == 2
 
 
+def test_removed_rule_admits_nobody(site: Site) -> None:
+    file = site.path / "rules.toml"
+    rules = file.read_text()
+    assert site.at_issuer("zero")[0]
+    try:
+        file.write_text(rules.replace('sub = "job"', 'sub = "another"'))
+        eventually(lambda: "no rule admits" in site.at_issuer("zero")[1])
+        assert not site.at_issuer("zero")[0]
+    finally:
+        file.write_text(rules)
+        eventually(lambda: site.at_issuer("zero")[0])
+
+
 def test_sighup_does_not_end_the_issuer(site: Site) -> None:
     assert site.issuer.process
     site.issuer.process.send_signal(signal.SIGHUP)

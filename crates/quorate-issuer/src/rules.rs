@@ -2,7 +2,7 @@
 
 use crate::{
     claims::{self, Condition},
-    keys::{KeySet, Source, Web, read_text},
+    keys::{KeyCache, KeySet, Source, Web, read_text},
 };
 use quorate_types::{GroupName, group::STATEMENT_LIFE};
 use serde::Deserialize;
@@ -21,6 +21,8 @@ pub struct RulesError(String);
 #[derive(Debug)]
 pub struct Rules {
     pub(crate) providers: Vec<Provider>,
+    /// The file that has them. A pipe cannot be read again, and is left out.
+    pub(crate) file: Option<PathBuf>,
 }
 
 /// A signer of tokens.
@@ -51,8 +53,21 @@ impl Rules {
     /// [`RulesError`].
     pub fn load(path: &Path) -> Result<Self, RulesError> {
         let text = read_text(path).map_err(RulesError)?;
-        Self::parse(&text, path.parent().unwrap_or(Path::new("")))
-            .map_err(|error| RulesError(format!("{}: {}", path.display(), error.trim_end())))
+        Self::from_file(path, &text).map_err(RulesError)
+    }
+
+    pub(crate) fn from_file(path: &Path, text: &str) -> Result<Self, String> {
+        let rules = Self::parse(text, path.parent().unwrap_or(Path::new("")))
+            .map_err(|error| format!("{}: {}", path.display(), error.trim_end()))?;
+        Ok(Self { file: path.is_file().then(|| path.to_owned()), ..rules })
+    }
+
+    /// Takes over the keys that were fetched for earlier rules, whose provider may be away now.
+    pub(crate) fn sharing(mut self, cache: &KeyCache) -> Self {
+        for provider in &mut self.providers {
+            provider.keys = cache.share(Arc::clone(&provider.keys));
+        }
+        self
     }
 
     pub(crate) fn parse(text: &str, dir: &Path) -> Result<Self, String> {
@@ -68,7 +83,7 @@ impl Rules {
         if providers.is_empty() {
             return Err("there is no [[provider]]".into());
         }
-        Ok(Self { providers })
+        Ok(Self { providers, file: None })
     }
 
     /// Returns each rule as a line of text.

@@ -2,10 +2,12 @@
 
 use crate::{
     claims::{is_disowned, texts},
+    keys::{KeyCache, read_text},
     rules::{Rule, Rules},
     token::{self, MAX_TOKEN, Refusal, Verified},
 };
 use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_host::sync;
 use quorate_rpc::{
     Class, Fault, Limits, Peer, ServeError, Server, bounded,
     v1::{ExchangeTokenRequest, ExchangeTokenResponse, issuer_server},
@@ -15,8 +17,9 @@ use quorate_types::{
 };
 use serde_json::Value;
 use std::{
+    path::Path,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -29,10 +32,22 @@ use zeroize::Zeroizing;
 pub struct Issuer {
     identity: IdentityKey,
     fingerprint: Fingerprint,
-    pub(crate) rules: Rules,
+    /// `None` once their file has been invalid for too long.
+    rules: Mutex<Option<Arc<Rules>>>,
+    keys: KeyCache,
     clock: fn() -> Millis,
     /// The second in which an invalid token was last logged.
     logged: AtomicU64,
+}
+
+/// What the looks at the file of rules have found.
+#[derive(Default)]
+pub(crate) struct Watch {
+    seen: Option<Result<Zeroizing<String>, String>>,
+    /// The text of the rules that apply, while the file has it.
+    applied: Option<Zeroizing<String>>,
+    /// The number of looks since the file was last valid.
+    failures: u64,
 }
 
 impl Issuer {
@@ -44,7 +59,70 @@ impl Issuer {
         rules: Rules,
         clock: fn() -> Millis,
     ) -> Self {
-        Self { identity, fingerprint, rules, clock, logged: AtomicU64::default() }
+        let keys = KeyCache::default();
+        let rules = Mutex::new(Some(Arc::new(rules.sharing(&keys))));
+        Self { identity, fingerprint, rules, keys, clock, logged: AtomicU64::default() }
+    }
+
+    pub(crate) fn rules(&self) -> Result<Arc<Rules>, Refusal> {
+        sync::lock(&self.rules).clone().ok_or(Refusal::InvalidRules)
+    }
+
+    /// Keeps the providers' keys fresh, and the rules as their file has them.
+    async fn maintain(self: Arc<Self>) {
+        let path = self.rules().ok().and_then(|rules| rules.file.clone());
+        let mut watch = Watch::default();
+        loop {
+            // The tasks end when this set is dropped.
+            let mut refreshes = JoinSet::new();
+            for provider in self.rules().iter().flat_map(|rules| &rules.providers) {
+                let (keys, clock) = (Arc::clone(&provider.keys), self.clock);
+                refreshes.spawn(async move {
+                    loop {
+                        keys.refresh(clock()).await;
+                        tokio::time::sleep(INTERVAL).await;
+                    }
+                });
+            }
+            while !path.as_ref().is_some_and(|path| self.reload(path, &mut watch)) {
+                tokio::time::sleep(INTERVAL).await;
+            }
+        }
+    }
+
+    /// Looks at the file once, and returns whether other rules apply now.
+    pub(crate) fn reload(&self, path: &Path, watch: &mut Watch) -> bool {
+        let read = read_text(path);
+        // Half of a file may be valid and lack a condition, so a text must stay for two looks.
+        if watch.seen.replace(read.clone()).as_ref() != Some(&read) {
+            return false;
+        }
+        if read.as_ref().is_ok_and(|text| watch.applied.as_ref() == Some(text)) {
+            return false;
+        }
+        watch.applied = None;
+        match read.and_then(|text| Ok((Rules::from_file(path, &text)?, text))) {
+            Ok((rules, text)) => {
+                let lines = rules.lines();
+                if watch.failures > 0 || !self.rules().is_ok_and(|old| old.lines() == lines) {
+                    tracing::info!(?lines, "loaded the rules again");
+                }
+                *sync::lock(&self.rules) = Some(Arc::new(rules.sharing(&self.keys)));
+                (watch.applied, watch.failures) = (Some(text), 0);
+                true
+            }
+            Err(error) => {
+                if watch.failures.is_multiple_of(GRACE_LOOKS) {
+                    tracing::error!(
+                        error,
+                        "after a minute of invalid rules, all tokens are refused"
+                    );
+                }
+                watch.failures += 1;
+                // The edit may have removed a rule, so the earlier ones must not last.
+                watch.failures > GRACE_LOOKS && sync::lock(&self.rules).take().is_some()
+            }
+        }
     }
 
     /// Serves until `shutdown` completes. It starts even if providers are away.
@@ -56,23 +134,15 @@ impl Issuer {
         listener: TcpListener,
         shutdown: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), ServeError> {
-        // The tasks end when this set is dropped.
-        let mut refreshes = JoinSet::new();
-        for provider in &self.rules.providers {
-            let (keys, clock) = (Arc::clone(&provider.keys), self.clock);
-            refreshes.spawn(async move {
-                loop {
-                    keys.refresh(clock()).await;
-                    tokio::time::sleep(Duration::from_secs(1)).await;
-                }
-            });
-        }
+        // The task ends when this set is dropped.
+        let (issuer, mut task) = (Arc::new(self), JoinSet::new());
+        task.spawn(Arc::clone(&issuer).maintain());
         // A workload makes one call for each connection, so idle ones may go soon.
         let max_age = 3 * CALL_TIMEOUT;
         let limits = Limits { max_age, max_age_grace: CALL_TIMEOUT, ..Limits::default() };
         let class = Class::new("tokens", MAX_CALLS, Duration::from_secs(1), CALL_TIMEOUT).fair();
-        let server = Server::builder(&self.identity)?.limits(limits);
-        let service = bounded!(issuer_server::IssuerServer::new(self), 2 * MAX_TOKEN);
+        let server = Server::builder(&issuer.identity)?.limits(limits);
+        let service = bounded!(issuer_server::IssuerServer::from_arc(issuer), 2 * MAX_TOKEN);
         server.add_service(&class, service).serve(listener, shutdown)?.ended().await;
         Ok(())
     }
@@ -84,7 +154,8 @@ impl Issuer {
         client: PublicKey,
         now: Millis,
     ) -> Result<Vec<SignedMembership>, Refusal> {
-        let Verified { provider, claims, expires } = token::verify(&self.rules, token, now).await?;
+        let rules = self.rules()?;
+        let Verified { provider, claims, expires } = token::verify(&rules, token, now).await?;
         let subject = texts(&claims, "sub").concat();
         let mut statements: Vec<SignedMembership> = Vec::new();
         let mut differing = Vec::new();
@@ -166,6 +237,10 @@ fn name(claims: &Value, rule: &Rule) -> PartyName {
         .expect("the fallback is a valid name")
 }
 
+/// The pause between two looks at the rules, and at the age of a provider's keys.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The number of looks at an invalid file during which the earlier rules still apply.
+pub(crate) const GRACE_LOOKS: u64 = 60;
 /// The most exchanges at once.
 const MAX_CALLS: usize = 256;
 /// The time limit for an exchange, which may have to fetch keys.

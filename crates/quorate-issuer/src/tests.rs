@@ -5,6 +5,7 @@ mod rules;
 use crate::{
     Issuer, Rules,
     keys::{KEEP_MILLIS, PAUSE_MILLIS, REFRESH_MILLIS},
+    service::{GRACE_LOOKS, Watch},
     token::Refusal,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -285,7 +286,7 @@ async fn keys_outlast_an_outage_for_a_day() {
     let f = Fixture::new().await;
     assert_eq!(f.refusal(1, 0).await, None);
     f.served.lock().unwrap().keys = None;
-    f.issuer.rules.providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
+    f.issuer.rules().unwrap().providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
     assert_eq!(f.served.lock().unwrap().fetches.len(), 1 + 3, "a fetch has three attempts");
     assert_eq!(f.refusal(1, KEEP_MILLIS - 1).await, None);
     assert_eq!(f.refusal(1, KEEP_MILLIS).await, Some(Refusal::NoKeys));
@@ -298,7 +299,7 @@ async fn withdrawn_key_stops_counting() {
     let f = Fixture::new().await;
     assert_eq!(f.refusal(1, 0).await, None);
     f.served.lock().unwrap().keys = Some(key_set(&[2]));
-    f.issuer.rules.providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
+    f.issuer.rules().unwrap().providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
     assert_eq!(f.refusal(1, REFRESH_MILLIS).await, Some(Refusal::UnknownKey));
 }
 
@@ -309,7 +310,7 @@ async fn bearer_token_reaches_only_the_named_server() {
     assert!(f.served.lock().unwrap().fetches[0].contains("Bearer sesame\r\n"));
     let (url, elsewhere) = serve().await;
     f.served.lock().unwrap().discovery["jwks_uri"] = format!("{url}/keys").into();
-    f.issuer.rules.providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
+    f.issuer.rules().unwrap().providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
     assert!(!elsewhere.lock().unwrap().fetches[0].contains("sesame"));
 }
 
@@ -321,4 +322,37 @@ async fn foreign_or_oversized_documents_give_no_keys() {
     f.served.lock().unwrap().discovery["issuer"] = f.url.clone().into();
     f.served.lock().unwrap().keys.as_mut().unwrap()["padding"] = "x".repeat(1 << 20).into();
     assert_eq!(f.refusal(1, PAUSE_MILLIS).await, Some(Refusal::NoKeys));
+}
+
+#[tokio::test]
+async fn rules_follow_their_file() {
+    let (f, dir) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let (path, mut watch) = (dir.path().join("rules.toml"), Watch::default());
+    let admitting = |subject: &str| {
+        format!(
+            "[[provider]]\nissuer = '{}'\n[[provider.rule]]\naudience = 'quorate'\ngroup = 'web'\n\
+             claims = {{ sub = 'system:serviceaccount:{subject}' }}",
+            f.url
+        )
+    };
+    let mut look = |text: &str, times: u64| {
+        std::fs::write(&path, text).unwrap();
+        (0..times).for_each(|_| _ = f.issuer.reload(&path, &mut watch));
+    };
+    look(&admitting("other:*"), 1);
+    assert_eq!(f.refusal(1, 0).await, None, "the file may be half written");
+    look(&admitting("other:*"), 1);
+    assert_eq!(f.refusal(1, 0).await, Some(Refusal::NoRule));
+
+    // The keys that were fetched outlast an edit.
+    f.served.lock().unwrap().keys = None;
+    look(&admitting("shop:*"), 2);
+    assert_eq!(f.refusal(1, 0).await, None);
+
+    look("[[provider", GRACE_LOOKS);
+    assert_eq!(f.refusal(1, 0).await, None);
+    look("[[provider", 2);
+    assert_eq!(f.refusal(1, 0).await, Some(Refusal::InvalidRules));
+    look(&admitting("shop:*"), 2);
+    assert_eq!(f.refusal(1, 0).await, None);
 }

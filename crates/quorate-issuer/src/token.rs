@@ -49,12 +49,14 @@ pub enum Refusal {
     Cluster,
     #[error("the issuer cannot fetch the keys of the token's provider; its log says why")]
     NoKeys,
+    #[error("the issuer's file of rules is invalid; its log says why")]
+    InvalidRules,
 }
 
 impl From<Refusal> for Fault {
     fn from(refusal: Refusal) -> Self {
         let kind = match refusal {
-            Refusal::NoKeys => FaultKind::Unavailable,
+            Refusal::NoKeys | Refusal::InvalidRules => FaultKind::Unavailable,
             Refusal::NoRule | Refusal::Cluster => FaultKind::PermissionDenied,
             _ => FaultKind::Unauthenticated,
         };

@@ -94,7 +94,7 @@ async fn serve(cx: &Context, args: &Serve) -> Result<(), Failure> {
     let handle = |kind| signal(kind).map_err(|e| Failure::io("waiting for signals", &e));
     let mut terminate = handle(SignalKind::terminate())?;
     let mut interrupt = handle(SignalKind::interrupt())?;
-    // Renewal hooks send SIGHUP. Keys and certificates are read again without it.
+    // Renewal hooks send SIGHUP. Rules, keys and certificates are read again without it.
     hangup::ignore()?;
     let shutdown = async move {
         tokio::select! {
