@@ -103,6 +103,9 @@ pub(crate) struct DealArgs {
     /// The home of a stopped node, or a copy of any age (repeat).
     #[arg(long, value_name = "OLD_HOME")]
     from: Vec<PathBuf>,
+    /// Go on without the old disk that the plan expects, because it is gone.
+    #[arg(long, conflicts_with = "from")]
+    without_disk: bool,
     /// The first 12 or more digits of the recovery, as an operator has told them to you. Without this
     /// option, the command asks for them.
     #[arg(long, value_name = "HASH")]
@@ -196,6 +199,11 @@ fn deal(args: DealArgs) -> Result<(), Failure> {
     let clock = SystemClock::start();
     let dealing = Dealing::open(&args.dir, &args.home, &args.from, clock.now().wall, warn);
     let dealing = dealing.map_err(failure)?;
+    if dealing.lacks_disk() && !args.without_disk {
+        let text = "the plan expects your old disk: add --from OLD_HOME. If the disk is gone, tell \
+                    the operators, and add --without-disk";
+        return Err(Failure(text.into(), crate::USAGE));
+    }
     print_stakes(&dealing);
     let hash = dealing.recovery().decree().hash().to_string();
     let consent = args.consent.or_else(|| dealing.needs_consent().then(ask).flatten());

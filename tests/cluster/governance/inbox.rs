@@ -252,6 +252,14 @@ fn sets_and_postings_take_the_same_way(cluster: &Cluster) {
     assert!(left_pending(&approve(cluster, BOB, &id)).contains("operator-1 deals the key"));
     assert!(ok(&run(cluster, ALICE, &format!("{import} --order {id}"))).contains("is created"));
 
+    // A minisign id takes a second order.
+    fs::write(&seed, "08".repeat(32)).unwrap();
+    let import = import.replace("import old", "import tagged");
+    let id = propose(cluster, &format!("{import} --purpose sign --client shop"));
+    left_pending(&approve(cluster, BOB, &id));
+    let deal = format!("{import} --order {id} --minisign-key-id 3BD11A15D513E11C");
+    fails(&run(cluster, ALICE, &deal), 9, "quorate key describe tagged --tag");
+
     // A freeze is listed until a quorum confirms it, and its lifting travels as a file.
     let frozen = json(&run(cluster, ALICE, "--output json freeze key late --reason audit"));
     let frozen = frozen["order"].as_str().unwrap();

@@ -135,6 +135,12 @@ impl Dealing {
         !self.old.is_empty()
     }
 
+    /// Returns whether the plan counts on an old disk of this node, and none was given.
+    #[must_use]
+    pub fn lacks_disk(&self) -> bool {
+        self.expects_disk && self.old.is_empty()
+    }
+
     /// Deals the old homes, installs the roster, and retires the old homes. `consent` has the first
     /// digits of the recovery order's hash. After a crash, a second call does the rest.
     ///
@@ -157,7 +163,7 @@ impl Dealing {
             let chain = RosterChain(self.consent.cluster().chain().to_vec());
             home::replace(file, chain.to_text().as_bytes(), 0o644)?;
         }
-        if self.expects_disk && self.old.is_empty() {
+        if self.lacks_disk() {
             warnings.push(
                 "nothing dealt: the plan expects your old disk. Repeat this command with --from \
                  OLD_HOME, or tell the operators that the disk is gone"

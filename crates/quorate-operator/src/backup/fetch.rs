@@ -52,6 +52,9 @@ pub struct Fetched {
     pub missing: Result<Vec<ShortVersion>, BackupError>,
     /// The coordinators that have stored the report of this fetch.
     pub reported_to: Vec<String>,
+    /// Whether writing the manifest or the home's note has failed. A recovery needs them to notice a
+    /// damaged or older copy.
+    pub is_unrecorded: bool,
 }
 
 impl Backups<'_> {
@@ -120,16 +123,20 @@ impl Backups<'_> {
         let is_current = state == Some(BackupState::On) && !copied.is_behind && missing.is_ok();
         let report = SignedFetch::sign(folder.report(begun), self.operator.identity());
         let dated = is_current.then_some(&report);
+        let mut is_unrecorded = false;
         if let Err(error) = folder.sign_contents(dir, self.operator.identity(), dated) {
+            is_unrecorded = true;
             copied.warnings.push(format!("the manifest is not written: {error}"));
         }
         if let Some(home) = self.operator.client().inner().home().filter(|_| !folder.is_incomplete)
             && let Err(error) = last_fetch::note(home, &report, dir, is_current)
         {
+            // A note that lists more than this copy is kept on purpose.
+            is_unrecorded |= !matches!(error, BackupError::Stale(_));
             copied.warnings.push(format!("the home has not noted this fetch: {error}"));
         }
         let reported_to = last_fetch::report(&coordinators, &report, &mut copied.warnings).await;
-        Ok(Fetched { copied, folder, state, missing, reported_to })
+        Ok(Fetched { copied, folder, state, missing, reported_to, is_unrecorded })
     }
 }
 

@@ -40,6 +40,23 @@ fn overlapping_fetch_says_that_another_is_running() {
 
 #[test]
 #[ignore = "ci"]
+fn fetch_without_its_records_needs_attention() {
+    let cluster = backed_up();
+    let dir = file(&cluster, "copy");
+    let fetch = ["backup", "fetch", &dir];
+    for record in
+        [format!("{dir}/fetched.qvol").into(), cluster.home(ALICE).join("backup.contents")]
+    {
+        ok(&cluster.operator(&fetch));
+        fs::remove_file(&record).unwrap();
+        fs::create_dir(&record).unwrap();
+        assert_has(&ends(&cluster.operator(&fetch), 6), "could not notice an older copy");
+        fs::remove_dir(&record).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn reader_fetches_and_operators_hear_of_it() {
     let mut cluster = backed_up();
     let (dir, rules) = (file(&cluster, "copy"), file(&cluster, "cluster.toml"));

@@ -161,6 +161,13 @@ fn recover(cluster: &mut Cluster, name: &str, codes: &str, options: &str, disks:
     ));
     for node in 1..=3 {
         let step = ["deal", &dir, "--consent", &after(&plan, "\nrecovery ")];
+        if disks.contains(&node) {
+            let mut forgetful = Command::new(binary("quorate-node"));
+            forgetful.arg("recovery").args(step).arg("--home");
+            let refused = forgetful.arg(cluster.home(&format!("node-{node}"))).output().unwrap();
+            assert_eq!(refused.status.code(), Some(64), "{refused:?}");
+            assert!(String::from_utf8_lossy(&refused.stderr).contains("--without-disk"));
+        }
         administer(cluster, node, disks.contains(&node).then_some(name), &step);
         cluster.start_node(node);
     }

@@ -35,6 +35,7 @@ fn operators_end_the_first_engine_despite_a_node() {
     assert_warns(&cluster, false);
 
     let allowed = operator(&cluster, "key require root --first-engine");
+    assert_eq!(allowed.status.code(), Some(2), "{}", stderr(&allowed));
     assert!(stderr(&allowed).contains("go on refusing"), "{}", stderr(&allowed));
     ok(&operator(&cluster, &format!("key create later --suite ecdsa-secp256k1 {create}")));
     assert_eq!(shown(&cluster, "key show later")["first_engine"], "refused");

@@ -36,12 +36,18 @@ pub(super) async fn run(cx: &Context, args: &BackupFetch) -> Result<FetchReport,
         }
         _ => line.show("verifying the files …"),
     };
-    let Fetched { copied, folder, state, missing, reported_to, .. } =
+    let Fetched { copied, folder, state, missing, reported_to, is_unrecorded, .. } =
         Backups::new(&operator).fetch_in_parts(&args.dir, show).await?;
     let missing = missing.map_err(Failure::from);
     let version = folder.cluster().roster().version;
-    let report =
-        FetchReport { copied, verified: Verified::new(folder), state, missing, reported_to };
+    let report = FetchReport {
+        copied,
+        verified: Verified::new(folder),
+        state,
+        missing,
+        reported_to,
+        is_unrecorded,
+    };
     if report.ends().is_none() {
         crate::commands::doctor::Stamp::Fetched(version).write(&cx.home()?);
     }
@@ -54,6 +60,7 @@ pub(super) struct FetchReport {
     state: Option<BackupState>,
     missing: Result<Vec<ShortVersion>, Failure>,
     reported_to: Vec<String>,
+    is_unrecorded: bool,
 }
 
 impl Render for FetchReport {
@@ -108,6 +115,13 @@ impl Render for FetchReport {
                 code::ATTENTION,
                 "the coordinator has not completed its pass, so the copy may lack revocations",
             ),
+            (Ok([]), None) if self.is_unrecorded => {
+                let text = "the files are copied, but the manifest or the home's note is not \
+                            written, so a recovery could not notice an older copy";
+                return Some(Failure::with_code(code::ATTENTION, text).advising(
+                    "make the folder and the home writable, or set QUORATE_STATE, and fetch again",
+                ));
+            }
             (Ok([]), None) => return None,
         };
         failure.details.advice = Some("see quorate backup status");

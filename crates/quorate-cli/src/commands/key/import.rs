@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    error::Failure,
+    error::{Failure, code},
     io::{
         destination::{input_in_danger, protect_input, replaced_file},
         output::{Render, count, joined},
@@ -288,7 +288,7 @@ async fn keep_id(
     if alone {
         state::describe(cx, &describe).await.map(drop)
     } else {
-        Err(Failure::new("operators must order it"))
+        Err(Failure::with_code(code::PENDING, "operators must order it"))
     }
 }
 
@@ -334,7 +334,7 @@ async fn deal(
             "the order was applied and nothing was dealt: a coordinator must conduct the import",
         ));
     };
-    // The import has succeeded, so a missing tag only earns advice.
+    // The import has succeeded, so it is reported also if the tag is missing.
     let minisign = match id {
         Some(id) => Some((id, keep_id(cx, operator, args, id).await)),
         None => None,
@@ -360,19 +360,23 @@ impl Render for Imported {
                 self.source
             ),
         ];
-        lines.extend(self.minisign.as_ref().map(|(id, tagged)| match tagged {
-            Ok(()) => format!("minisign signatures carry its old key id, {id}"),
-            Err(error) => format!(
-                "minisign signatures do not carry its old key id yet ({error}): quorate key describe \
-                 {} --tag {KEY_ID_TAG}={id}",
-                self.key.create().name
-            ),
-        }));
+        if let Some((id, Ok(()))) = &self.minisign {
+            lines.push(format!("minisign signatures carry its old key id, {id}"));
+        }
         lines.join("\n")
     }
 
     fn json(&self) -> Value {
         let id = self.minisign.as_ref().map(|(id, _)| json!({ "minisign_key_id": id.to_string() }));
         joined([version::new_json(&self.key), id.into()])
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        let Some((id, Err(error))) = &self.minisign else { return None };
+        Some(error.summarized(format!(
+            "the key is imported, but minisign signatures do not carry its old key id yet \
+             ({error}): quorate key describe {} --tag {KEY_ID_TAG}={id}",
+            self.key.create().name
+        )))
     }
 }

@@ -283,7 +283,10 @@ pub(crate) async fn require(cx: &Context, args: &KeyRequire) -> Result<StateRepo
         require_ecdsa(&key, "--no-first-engine").await?;
     }
     if args.first_engine && key.operator.cluster().refuses_first_engine() {
-        eprintln!("warning: the cluster is sealed, so nodes go on refusing the first engine");
+        return Err(Failure::usage(
+            "--first-engine has no effect: the cluster is sealed, so nodes go on refusing the first \
+             engine. Upgrade the clients that need it",
+        ));
     }
     demands.no_first_engine =
         args.no_first_engine || (demands.no_first_engine && !args.first_engine);
