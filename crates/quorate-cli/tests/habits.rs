@@ -117,6 +117,19 @@ fn misplaced_options_are_told_their_place() {
 }
 
 #[test]
+fn removed_options_are_told_the_upgrade() {
+    for (args, option) in [
+        (&["--strict", "key", "list"][..], "--strict"),
+        (&["key", "disable", "a", "--strict"], "--strict"),
+        (&["order", "list", "--all-kinds"], "--all-kinds"),
+    ] {
+        let out = run(args);
+        assert_eq!(out.status.code(), Some(2), "{args:?}");
+        assert!(text(&out.stderr).contains(&format!("remove '{option}'")), "{}", text(&out.stderr));
+    }
+}
+
+#[test]
 fn familiar_words_name_the_right_command() {
     for (typed, meant) in [
         (&["init"][..], &["found"][..]),

@@ -7,7 +7,10 @@ use crate::{
     plugin::opentofu,
     process, store_commands,
 };
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{
+    CommandFactory, Parser, Subcommand,
+    error::{ContextKind, ContextValue},
+};
 use std::{io::Write, path::PathBuf, process::ExitCode};
 
 /// Serves the protocols of other key services with a Quorate cluster.
@@ -48,7 +51,7 @@ enum Command {
 
 /// Runs `quorate-gateway` with the arguments of this process.
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::try_parse().map_err(with_upgrade) {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version arrive here too.
@@ -59,6 +62,17 @@ pub fn main() -> ExitCode {
     let code = run(cli).map_or_else(report, |()| ExitCode::SUCCESS);
     quorate_host::log_queue::flush();
     code
+}
+
+/// Tells a unit of an earlier release what to do about an option that is gone.
+fn with_upgrade(mut error: clap::Error) -> clap::Error {
+    if error.get(ContextKind::InvalidArg) == Some(&ContextValue::String("--strict-tokens".into())) {
+        let tip = "remove '--strict-tokens': since 0.2.0, a token with the policy `default` can \
+                   always only look up, renew and revoke itself";
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 fn report(error: StartError) -> ExitCode {

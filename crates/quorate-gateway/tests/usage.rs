@@ -18,3 +18,10 @@ fn missing_configuration_is_named_with_exit_78() {
     assert_eq!(output.status.code(), Some(78));
     assert!(String::from_utf8_lossy(&output.stderr).contains("/nowhere/gateway.toml"));
 }
+
+#[test]
+fn removed_option_is_told_the_upgrade() {
+    let refused = gateway(&["transit", "--strict-tokens"]);
+    assert_eq!(refused.status.code(), Some(64));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("remove '--strict-tokens'"));
+}

@@ -1,4 +1,4 @@
-//! Tips for a misplaced option: the error names the commands that accept it.
+//! Tips for a misplaced or removed option: the commands that accept it, or the step of the upgrade.
 
 use clap::{
     Arg, Command, Error,
@@ -27,11 +27,25 @@ pub(super) fn with_place(mut error: Error, command: &Command, words: &[OsString]
         words.iter().any(|word| word == group)
     };
     places.sort_by_key(|place| !is_of_group(place));
-    if let Some(tip) = tip(&option, &places, words) {
+    if let Some(tip) = upgrade(&option).map(str::to_owned).or_else(|| tip(&option, &places, words))
+    {
         let tips = ContextValue::StyledStrs(vec![StyledStr::from(tip)]);
         error.insert(ContextKind::Suggested, tips);
     }
     error
+}
+
+/// Tells a script of an earlier release what to do about an option that is gone.
+fn upgrade(option: &str) -> Option<&'static str> {
+    match option {
+        "--strict" => Some(
+            "remove '--strict': since 0.2.0, every command exits with 0 only for what is in effect",
+        ),
+        "--all-kinds" => {
+            Some("remove '--all-kinds': since 0.2.0, 'order list' always lists every kind")
+        }
+        _ => None,
+    }
 }
 
 /// Collects the paths of all commands that have this non-global option.
