@@ -289,3 +289,19 @@ fn new_version_keeps_the_allowed_absences() {
     let rotated = ok(&run(&cluster, "key rotate demo"));
     assert!(rotated.contains("counts as a scheduled version"), "{rotated}");
 }
+
+#[test]
+#[ignore = "ci"]
+fn rotation_says_what_stays_disabled() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    cluster.key("k");
+    let say = |line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
+    say("key disable k");
+    let told = say("key rotate k");
+    assert!(told.contains("the key stays disabled"), "{told}");
+    assert!(!told.contains("use it") && !told.contains("still decrypts"), "{told}");
+    say("key enable k");
+    say("key disable k --version 2");
+    let told = say("key rotate k");
+    assert!(told.contains("version 2 stays disabled"), "{told}");
+}

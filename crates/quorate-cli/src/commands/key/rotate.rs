@@ -24,7 +24,7 @@ use quorate_client::{
     Key,
     admin::{AdminError, Rotation},
 };
-use quorate_types::{CreateKey, KeyName, Purpose, Scheme, VerifiedKey};
+use quorate_types::{CreateKey, Disabled, KeyName, Purpose, Scheme, VerifiedKey};
 use serde_json::{Value, json};
 
 #[derive(Debug, Default, Args)]
@@ -118,6 +118,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
     let mut outline = outline?;
     // Until they have destroyed the key, nodes would create the version and refuse each of its uses.
     let kept = fetched.ok().filter(|fetched| !fetched.is_destroyed());
+    let disabled = kept.as_ref().map(|kept| kept.state.disabled.clone());
     if let Some(at) = kept.and_then(|kept| kept.state.deletion) {
         return Err(AdminError::PendingDeletion(name, at).into());
     }
@@ -165,12 +166,22 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
     }
     let refresh = follow_rotation::cover(&operator, &key, schedule, args).await;
     let rotation = RotationStatus::from_heads(&heads, Some(key.create().version));
-    Ok(Ordered::Done(Rotated { key, previous, ahead, has_access_order, refresh, rotation }))
+    Ok(Ordered::Done(Rotated {
+        key,
+        previous,
+        disabled,
+        ahead,
+        has_access_order,
+        refresh,
+        rotation,
+    }))
 }
 
 pub(crate) struct Rotated {
     key: Box<VerifiedKey>,
     previous: Key,
+    /// `None` if the key's state is not known.
+    disabled: Option<Disabled>,
     /// If the new version is only published: whether the previous one is enabled, and so signs.
     ahead: Option<bool>,
     /// An access order overrides the grants in the version's order.
@@ -184,7 +195,17 @@ impl Render for Rotated {
     fn text(&self) -> String {
         let Self { key, previous, has_access_order, .. } = self;
         let first = if *has_access_order { announce_rotation(key) } else { announce_creation(key) };
-        let mut lines = vec![first, remaining_use(previous, self.ahead)];
+        let CreateKey { name, version, .. } = key.create();
+        let mut lines = match &self.disabled {
+            Some(Disabled::All) => vec![format!(
+                "{name} version {version} is created, and the key stays disabled: no version works \
+                 until quorate key enable {name}"
+            )],
+            Some(some) if some.includes(previous.version()) && self.ahead.is_none() => {
+                vec![first, format!("version {} stays disabled", previous.version())]
+            }
+            _ => vec![first, remaining_use(previous, self.ahead)],
+        };
         lines.extend(key.order().import().map(|_| dealer::FORGOTTEN.to_owned()));
         lines.extend(newcomers(previous, key.create()).filter(|_| !has_access_order));
         lines.extend(self.refresh.as_ref().map(|covered| follow_rotation::line(key, covered)));
