@@ -74,6 +74,7 @@ def test_transit(dev: Dev) -> None:
 
 
 def test_kms2(dev: Dev) -> None:
+    assert dev.command("quorate-gateway kms2 ").endswith("--key demo-wrap")
     with grpc.insecure_channel(f"unix:{dev.open('kms2')}") as channel:
         status = channel.unary_unary("/v2.KeyManagementService/Status")
         # Field 2 of the response is `healthz`.

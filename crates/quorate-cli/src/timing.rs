@@ -49,7 +49,7 @@ pub(crate) const FIRST_ORDERS_DAYS: u64 = 30;
 
 /// Limit for the nodes of `dev` and `demo` to leave quarantine. That takes a few calls on loopback;
 /// the rest is a margin for a loaded machine.
-pub(crate) const LOCAL_START_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const LOCAL_START_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Interval of the checks during that wait. It is short because the user is waiting too.
 pub(crate) const LOCAL_POLL_INTERVAL: Duration = Duration::from_millis(10);

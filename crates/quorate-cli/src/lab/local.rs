@@ -138,7 +138,11 @@ impl LocalCluster {
             }
             if begun.elapsed() > timing::LOCAL_START_TIMEOUT {
                 let names: Vec<String> = waiting.iter().map(ToString::to_string).collect();
-                return Err(Failure::new(format!("not serving: node {}", names.join(", "))));
+                return Err(Failure::new(format!(
+                    "not serving after {} s: node {}; if the machine is busy, run the command again",
+                    timing::LOCAL_START_TIMEOUT.as_secs(),
+                    names.join(", ")
+                )));
             }
             // Request the visits now instead of waiting for the coordinator's next round.
             coordinator.visit(waiting);

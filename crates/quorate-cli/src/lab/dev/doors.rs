@@ -70,7 +70,7 @@ fn commands(dir: &str) -> String {
   # Vault and OpenBao Transit
   quorate-gateway transit {home} --listen 127.0.0.1:8200 --token-file {dir}/token
   # Kubernetes KMS v2
-  quorate-gateway kms2 {home} --socket {dir}/kms2.sock --key {KEY}
+  quorate-gateway kms2 {home} --socket {dir}/kms2.sock --key {KEY}-wrap
   # AWS External Key Store, with the key {KEY}-wrap
   quorate-gateway xks {home} --listen 127.0.0.1:8443 {credentials}
   # AWS KMS
