@@ -23,7 +23,7 @@ fn copies_are_trusted_as_far_as_witnessed() {
     let mut world = World::start([].into()).unwrap();
     world.await_nodes(5);
     let id =
-        operator(&world, "key create rows --purpose decrypt --client client", 0).order().unwrap();
+        operator(&world, "key create rows --purpose decrypt --client client", 9).order().unwrap();
     world.quorate("operator-2", &format!("order approve {id} --yes")).ok().unwrap();
     decrypt(&mut world, USES);
     // Its body takes several entries.

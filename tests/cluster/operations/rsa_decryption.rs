@@ -183,6 +183,6 @@ fn twin_is_refused_without_a_listed_import_order() {
         cluster.start_node(node);
     }
     cluster.wait_until_serving();
-    let dealing = format!("{import} early --order early.order");
-    fails(&cluster, &dealing, 1, "this RSA key is version 1 of signer, to sign");
+    let dealing = "operator key import early --from both.key --order early.order --yes";
+    fails(&cluster, dealing, 1, "this RSA key is version 1 of signer, to sign");
 }

@@ -145,8 +145,11 @@ fn only_the_newest_version_signs() {
         frost::verify(&after, MESSAGE, &made[0]).unwrap();
     });
     let verify = ["verify", "--key", "release", "--signature", &old];
-    assert_eq!(code(&cluster.client(&verify, MESSAGE)), Some(5), "not under the newest");
-    ok(cluster.client(&[&verify[..], &["--key-version", "1"]].concat(), MESSAGE));
+    let under =
+        |version| cluster.client(&[&verify[..], &["--key-version", version]].concat(), MESSAGE);
+    assert_eq!(code(&under("2")), Some(5), "not under the newest");
+    ok(under("1"));
+    ok(cluster.client(&verify, MESSAGE));
 }
 
 /// Nodes are killed and started again while a client signs: no signature is wrong, and no nonce of
