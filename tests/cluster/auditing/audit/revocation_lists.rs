@@ -1,7 +1,7 @@
 //! `ca crl` finds the earlier lists in the nodes' logs, whoever has signed them, or refuses.
 
 use super::query;
-use crate::operations::ecdsa::{fails, run, shell};
+use crate::operations::ecdsa::{fails, run};
 use quorate_tests::Cluster;
 use serde_json::Value;
 
@@ -37,7 +37,6 @@ fn second_root_undoes_no_revocation() {
     let cluster = &with_revocation(3);
     let other = "\"$QUORATE\" --home other";
     fails(cluster, &format!("{other} {CRL}"), 2, FOUND);
-    earlier_release_finds_the_list(cluster);
 
     run(cluster, &format!("rm -r other/authorities; {other} ca root --key root --subject CN=Root"));
     fails(cluster, &format!("{other} {CRL}"), 2, FOUND);
@@ -51,11 +50,11 @@ fn second_root_undoes_no_revocation() {
 }
 
 /// The nodes answer that release's search of the whole key with the lists alone, and say so.
-fn earlier_release_finds_the_list(cluster: &Cluster) {
+#[test]
+#[ignore = "tool: `just long upgrade` runs it with the last release in QUORATE_OLD_BINARIES"]
+fn last_release_finds_the_revocation_list() {
+    let cluster = &with_revocation(3);
     let old = "\"$QUORATE_OLD_BINARIES/quorate\" --home other";
-    if !shell(cluster, &format!("{old} ca crl --help | grep accept-incomplete")).status.success() {
-        return println!("SKIPPED: QUORATE_OLD_BINARIES has no release that searches the logs");
-    }
     fails(cluster, &format!("{old} {CRL}"), 2, FOUND);
     fails(
         cluster,
