@@ -79,7 +79,10 @@ impl Issuer {
                 let (keys, clock) = (Arc::clone(&provider.keys), self.clock);
                 refreshes.spawn(async move {
                     loop {
-                        keys.refresh(clock()).await;
+                        // A task fetches, since an attempt that new rules cut off would still
+                        // count, and leave the provider without keys until the next one.
+                        let keys = Arc::clone(&keys);
+                        let _ = tokio::spawn(async move { keys.refresh(clock()).await }).await;
                         tokio::time::sleep(INTERVAL).await;
                     }
                 });
