@@ -19,6 +19,10 @@ pub(super) fn with_place(mut error: Error, command: &Command, words: &[OsString]
         return error;
     };
     let option = option.clone();
+    if upgrade(&option).is_some() {
+        // An option with a similar name is no replacement.
+        error.remove(ContextKind::SuggestedArg);
+    }
     let mut places = Vec::new();
     find(command, &option, "", &mut places);
     // A user who typed `key list` more likely meant another `key` command, so those come first.
