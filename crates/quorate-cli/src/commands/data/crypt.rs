@@ -158,7 +158,7 @@ async fn encrypt_lines(
 pub(crate) struct Decrypt {
     #[command(flatten)]
     pub(crate) input: Ciphertext,
-    /// The version to which the sender has encrypted (default: try the enabled ones, each as a use)
+    /// The version to which the sender has encrypted (default: try the enabled ones; nodes count each try)
     #[arg(long, value_name = "N", help_heading = "RSA-OAEP")]
     pub(crate) key_version: Option<u32>,
     #[command(flatten)]
