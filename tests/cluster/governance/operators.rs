@@ -4,7 +4,7 @@
 
 use quorate_client::Home;
 use quorate_crypto::{IdentityKey, hash::Label};
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, json, left_pending, ok, stderr};
 use quorate_types::{
     Action, Format, Hash, Order, Signed, SignedOrder,
     armor::{self, Title},
@@ -55,9 +55,9 @@ fn one_of_two_concurrent_rotations_wins() {
     for round in 0..3 {
         let files = [file("one.order"), file("two.order")];
         let refresh = ["share", "refresh", "demo", "--order-out", &files[0]];
-        ok(&cluster.operator(&refresh));
+        left_pending(&cluster.operator(&refresh));
         let reshare = ["share", "reshare", "demo", "--threshold", "3", "--order-out", &files[1]];
-        ok(&cluster.quorate(second, &reshare, b""));
+        left_pending(&cluster.quorate(second, &reshare, b""));
         let begun = [
             cluster.start_quorate("operator-1", &["order", "submit", &files[0]]),
             cluster.start_quorate(second, &["order", "submit", &files[1]]),
@@ -188,7 +188,9 @@ fn unfitting_signed_order_changes_nothing() {
     let path = cluster.home("order");
     let file = path.to_str().unwrap();
     let before = state(&cluster);
-    let make = || drop(ok(&cluster.operator(&["share", "refresh", "demo", "--order-out", file])));
+    let make = || {
+        drop(left_pending(&cluster.operator(&["share", "refresh", "demo", "--order-out", file])))
+    };
     let refused = |why: &str| {
         let endpoints = nodes.iter().map(|n| n["endpoint"].as_str().unwrap());
         for endpoint in endpoints {

@@ -36,7 +36,7 @@ fn needed_holder_cannot_leave_by_mistake() {
         ends(&operator(cluster, &format!("--output json {line}")), USAGE)
     };
     assert_has(&error(&cluster, &submit), r#""code":"no_quorum""#);
-    ok(&operator(&cluster, &format!("{sign} --accept-lost-keys")));
+    left_pending(&operator(&cluster, &format!("{sign} --accept-lost-keys")));
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
 
     cluster.stop_coordinator();

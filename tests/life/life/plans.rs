@@ -366,7 +366,14 @@ impl Life {
     }
 
     fn check_as(&self, home: &str) -> Result<Ran> {
-        let ran = self.world.quorate(home, &format!("plan {FILE} --check")).exits(&[0, DRIFT])?;
+        // The last release refuses the line by which an upgraded home learns that a file is partial.
+        let lacks_line = self.model.is_earlier_release && !self.world.outdated.contains(home);
+        let file = if lacks_line { "partial.toml" } else { FILE };
+        if lacks_line {
+            let shared = fs::read_to_string(self.world.path(FILE))?;
+            fs::write(self.world.path(file), format!("authoritative = false\n{shared}"))?;
+        }
+        let ran = self.world.quorate(home, &format!("plan {file} --check")).exits(&[0, DRIFT])?;
         let (drift, waiting) = (self.model.drift(), &self.model.waiting);
         // The last release does not compare a key's state.
         let is_blind = self.model.is_earlier_release && matches!(drift, Some(Setting::Disabled(_)));

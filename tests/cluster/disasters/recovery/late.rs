@@ -13,6 +13,8 @@ const HOLDER: &str = "client";
 const USAGE: i32 = 2;
 const COOLS_OFF: i32 = 8;
 const PENDING: i32 = 9;
+/// Nothing tells whether such a key is meant to stay disabled, so the confirmation remains incomplete.
+const UNEXPLAINED: &str = "still disabled, by an earlier recovery";
 const LOSING: &str = "--accept-lost-keys";
 const FRAGILE: &str = "--threshold 3 --acknowledge-fragile";
 
@@ -25,6 +27,7 @@ fn lost_keys_keep_their_names_and_return() {
     let review = recover(&mut cluster, "first", &codes, LOSING, &[1, 2]);
     let (_, waiting) = review.split_once("NOT taken over").unwrap();
     assert_has(waiting, "guarded");
+    assert!(!review.contains(UNEXPLAINED), "{review}");
     assert_holder_keeps_its_say(&cluster);
 
     free_name(&cluster, "shop/freed");
@@ -51,7 +54,9 @@ fn lost_keys_keep_their_names_and_return() {
         &ends(&quorate(&cluster, ALICE, &format!("{plan} {choose} --out {dir}")), USAGE),
         LOSING,
     );
-    recover(&mut cluster, "second", &codes, &format!("{adopt} {choose} {LOSING}"), &[1, 2, 3]);
+    let options = format!("{adopt} {choose} {LOSING}");
+    let review = recover(&mut cluster, "second", &codes, &options, &[1, 2, 3]);
+    assert_has(&review, &format!("{UNEXPLAINED} (add --from with its folder): app/banned\n"));
     for ciphertext in [files, payroll, reused, newer] {
         assert_opens(&cluster, &ciphertext);
     }
@@ -189,7 +194,8 @@ fn recover(cluster: &mut Cluster, name: &str, codes: &str, options: &str, disks:
         serde_json::json!([]),
         "a part of a confirmation counts"
     );
-    assert_eq!(confirm(ALICE, 0)["unsigned"], serde_json::json!([]));
+    let code = if review.contains(UNEXPLAINED) { PENDING } else { 0 };
+    assert_eq!(confirm(ALICE, code)["unsigned"], serde_json::json!([]));
     cluster.wait_until_serving();
     review
 }

@@ -2,6 +2,7 @@
 
 use super::{ALICE, BOB, CAROL, WAITING, ends, has, has_cooled_off, order, prepare, report, run};
 use quorate_tests::{Cluster, eventually, left_pending, left_waiting, ok, stderr};
+use serde_json::Value;
 use std::process::Output;
 
 fn give(prefix: &str, quota: u32) -> String {
@@ -60,7 +61,10 @@ fn coming_mandates_follow_a_renewal_and_skip_nothing() {
 
     left_waiting(&order(cluster, &give("shop/", 9)));
     left_pending(&run(cluster, ALICE, "cluster renew --yes"));
-    assert_eq!(report(cluster, BOB, "cluster renew --yes")["stage"], "closed");
+    // The mandate's copy still waits, unless this command has outlasted the cooling-off.
+    let renewed = run(cluster, BOB, "--output json cluster renew --yes");
+    assert!(matches!(renewed.status.code(), Some(WAITING | 0)), "{}", stderr(&renewed));
+    assert_eq!(serde_json::from_slice::<Value>(&renewed.stdout).unwrap()["stage"], "closed");
     eventually("the higher quota works", || gets(cluster, "shop/b"));
 
     assert!(!creates(cluster, "late/a"), "it lacks a signature");

@@ -118,9 +118,10 @@ fn no_move_gives_one_provider_the_key() {
     let (provider, card) = (first.provider.as_str().to_uppercase(), cluster.home("new.card"));
     let site = format!(
         "init --index 2 --name node-2 --endpoint {0} --listen {0} --home-jurisdiction JP --location \
-         JP --public-out {1}",
+         JP --public-out {1} --kek-file {2}",
         old.endpoint,
-        card.display()
+        card.display(),
+        cluster.home("node-2/kek").display()
     );
     cluster.kill(2);
     std::fs::remove_dir_all(cluster.home("node-2")).unwrap();
