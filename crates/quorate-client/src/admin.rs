@@ -4,12 +4,12 @@
 
 pub use quorate_operator::{
     draft::{
-        Admin, AdminError, Batch, BatchProgress, Change, Clients, DraftedMove, Ended, ForkSide,
-        KeyAtRisk, KeyMoves, ManyMoves, MovedVersion, NewExport, NewGrant, NewKey, NewOperator,
-        NewShares, NewVersion, NextRoster, Nodes, Notice, Plan, PlannedMove, Reconstruction,
-        RefreshCoverage, RefreshSchedule, Renewals, RosterChangeError, RosterDraft, RosterFork,
-        Rotation, RotationSchedule, ScheduleGaps, SealState, SignedChain, SilentNode, Threshold,
-        Tolerance,
+        Admin, AdminError, Batch, BatchProgress, Change, Clients, DraftedMove, Ended, ForkConsent,
+        ForkLosses, ForkSide, KeyAtRisk, KeyMoves, ManyMoves, MovedVersion, NewExport, NewGrant,
+        NewKey, NewOperator, NewShares, NewVersion, NextRoster, Nodes, Notice, Plan, PlannedMove,
+        Reconstruction, RefreshCoverage, RefreshSchedule, Renewals, RosterChangeError, RosterDraft,
+        RosterFork, Rotation, RotationSchedule, ScheduleGaps, SealState, SignedChain, SilentNode,
+        Threshold, Tolerance,
     },
     read::Health,
     submit::{RosterConsent, SubmittedRoster},

@@ -97,8 +97,8 @@ pub use plan::{Plan, PlannedMove};
 pub use quorate_board::freeze::Target as FreezeTarget;
 pub use refreshes::{Ended, RefreshCoverage, RefreshSchedule, Renewals, ScheduleGaps};
 pub use rosters::{
-    KeyAtRisk, NewOperator, NextRoster, RosterChangeError, RosterDraft, RosterFork, SealState,
-    SignedChain,
+    ForkConsent, ForkLosses, KeyAtRisk, NewOperator, NextRoster, RosterChangeError, RosterDraft,
+    RosterFork, SealState, SignedChain,
 };
 pub use rotations::RotationSchedule;
 pub use sealing::{Difference, Disputed, SealDraft};
@@ -116,13 +116,14 @@ pub struct Admin<'a> {
     pub(crate) operator: &'a Operator,
     pub(crate) life: Duration,
     notify: &'a (dyn Fn(&Notice) + Sync),
+    fork_consent: Option<&'a ForkConsent>,
 }
 
 impl<'a> Admin<'a> {
     /// Administers the operator's cluster. Orders last for seven days, and notices go to `tracing`.
     #[must_use]
     pub fn new(operator: &'a Operator) -> Self {
-        Self { operator, life: ORDER_LIFE, notify: &notice::log }
+        Self { operator, life: ORDER_LIFE, notify: &notice::log, fork_consent: None }
     }
 
     /// Sets the time for which drafted orders can be signed and submitted.
@@ -135,6 +136,12 @@ impl<'a> Admin<'a> {
     #[must_use]
     pub fn on_notice(self, notify: &'a (dyn Fn(&Notice) + Sync)) -> Self {
         Self { notify, ..self }
+    }
+
+    /// Sets the losses that the operator accepts in submitting a roster that ends a fork.
+    #[must_use]
+    pub fn fork_consent(self, consent: &'a ForkConsent) -> Self {
+        Self { fork_consent: Some(consent), ..self }
     }
 
     fn order(&self, action: Action, predecessor: Hash) -> Order {

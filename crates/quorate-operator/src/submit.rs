@@ -71,7 +71,7 @@ pub use rollback::Rollback;
 pub use rosters::{RosterConsent, SubmittedRoster};
 
 use crate::{
-    draft::{Admin, BatchProgress, Notice},
+    draft::{Admin, BatchProgress, ForkConsent, Notice},
     import::OwnedKey,
     operator::Operator,
     read::{Board, observe::Observation},
@@ -126,6 +126,12 @@ impl<'a> Ordering<'a> {
     #[must_use]
     pub fn consent(self, consent: RosterConsent) -> Self {
         Self { consent, ..self }
+    }
+
+    /// Sets the losses that the operator accepts in a roster that ends a fork.
+    #[must_use]
+    pub fn fork_consent(self, consent: &'a ForkConsent) -> Self {
+        Self { admin: self.admin.fork_consent(consent), ..self }
     }
 
     /// Sets the key that is dealt under an order to import it.

@@ -250,7 +250,13 @@ fn forked_rosters_are_resolved() {
     assert_eq!((&shown["forked"], &shown["version"]), (&true.into(), &2.into()), "{shown}");
     // This home's side is the first.
     let stays = shown["sides"][0]["hash"].as_str().expect("a hash").to_owned();
-    ok(&cluster.operator(&["cluster", "resolve", &stays, "--yes"]));
+    // The other side has withdrawn nothing, as far as the nodes that answer know.
+    let resolve = ["cluster", "resolve", &stays, "--yes"];
+    let refused = cluster.operator(&resolve);
+    let told = stderr(&refused);
+    assert_eq!(refused.status.code(), Some(4), "{told}");
+    assert!(told.contains("--without-node node-4") && !told.contains("--drop"), "{told}");
+    ok(&cluster.operator(&[&resolve[..], &["--without-node", "node-4"]].concat()));
     eventually("the third node follows", || follows(&cluster, 3));
     cluster.start_node(4);
     cluster.wait_until_serving();
@@ -267,4 +273,95 @@ fn forked_rosters_are_resolved() {
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
     let shown = json(&cluster.operator(&["--output", "json", "cluster", "resolve"]));
     assert_eq!(shown["forked"], false, "{shown}");
+}
+
+#[test]
+#[ignore = "ci"]
+fn end_of_a_fork_undoes_only_named_withdrawals() {
+    fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+        cluster.quorate(home, &line.split_whitespace().collect::<Vec<_>>(), b"")
+    }
+    let fork =
+        |cluster: &Cluster| json(&run(cluster, "operator-1", "--output json cluster resolve"));
+    let mut cluster = Cluster::of(4).threshold(2).start();
+    cluster.key("demo");
+    cluster.key("old");
+    let sealed = cluster.encrypt("demo", PLAINTEXT);
+    let thief = keygen(&cluster, "client", "thief").replacen('=', " ", 1);
+    ok(&run(&cluster, "operator-1", &format!("client add {thief}")));
+    // This withdrawal is under the roster that both sides share, so it stays.
+    ok(&run(&cluster, "operator-1", "key schedule-deletion old --days 30 --yes"));
+    let mut copy = Command::new("cp");
+    copy.arg("-r").args([cluster.home("operator-1"), cluster.home("operator-b")]);
+    ok(&copy.output().expect("cp"));
+
+    // Three nodes prove each withdrawal, while the first is away and then gets another roster.
+    cluster.stop(1);
+    let withdrawals = [
+        "cluster coordinator remove coordinator-2 --yes",
+        "key ungrant demo --client client",
+        "key cancel-deletion old",
+        "client revoke thief --yes",
+    ];
+    for line in withdrawals {
+        ok(&run(&cluster, "operator-b", line));
+    }
+    cluster.stop_coordinator();
+    for node in 2..=4 {
+        cluster.stop(node);
+    }
+    cluster.start_node(1);
+    eventually("the first node is up", || cluster.is_healthy(1));
+    let moved = format!("--direct cluster coordinator endpoint coordinator-2 {}", free_address());
+    let moved = run(&cluster, "operator-1", &moved);
+    assert!(String::from_utf8_lossy(&moved.stdout).contains("roster version 2"), "{moved:?}");
+    for node in 2..=3 {
+        cluster.start_node(node);
+    }
+    eventually("three nodes are up", || (1..=3).all(|node| cluster.is_healthy(node)));
+    cluster.give_roster_of("operator-b", "coordinator");
+    cluster.start_coordinator();
+    eventually("the fork shows", || {
+        let status = run(&cluster, "operator-b", "cluster status");
+        String::from_utf8_lossy(&status.stdout).contains("it follows another roster")
+    });
+
+    let sides = fork(&cluster);
+    let hash = |side: usize| sides["sides"][side]["hash"].as_str().expect("a hash");
+    let refusal = |line: &str, code: i32| {
+        let out = run(&cluster, "operator-1", line);
+        assert_eq!(out.status.code(), Some(code), "{line}: {out:?}");
+        assert_eq!(fork(&cluster)["forked"], true, "{line}");
+        stderr(&out)
+    };
+    let dropped = |told: &str| -> Vec<String> {
+        told.split("--drop ").skip(1).map(|rest| format!("--drop {}", &rest[..8])).collect()
+    };
+    let resolve = format!("cluster resolve {} --yes", hash(0));
+    let told = refusal(&resolve, 1);
+    let drops = dropped(&told);
+    assert_eq!(drops.len(), withdrawals.len(), "{told}");
+    let removal = format!("{}  ROSTER that removes or replaces coordinator-2", &hash(1)[..8]);
+    for listed in [&removal[..], "demo", "REVOKE CLIENT", "--without-node node-4"] {
+        assert!(told.contains(listed), "{listed}: {told}");
+    }
+
+    // A file is no way around it, and each consent covers only what it names.
+    let file = cluster.home("end.roster").display().to_string();
+    left_pending(&run(&cluster, "operator-1", &format!("{resolve} --roster-out {file}")));
+    let (submit, all) = (format!("cluster submit {file}"), drops.join(" "));
+    let told = refusal(&format!("{submit} --without-node 4 {}", drops[1..].join(" ")), 1);
+    assert_eq!(dropped(&told), drops[..1], "{told}");
+    let told = refusal(&format!("{submit} --without-node node-3 {all}"), 4);
+    assert!(told.contains("--without-node node-4"), "{told}");
+    ok(&run(&cluster, "operator-1", &format!("{submit} --without-node node-4 {all}")));
+
+    // The side that stays takes the withdrawals again.
+    cluster.start_node(4);
+    cluster.wait_until_serving();
+    eventually("the fork has ended", || fork(&cluster)["forked"] == false);
+    for line in &withdrawals[1..=2] {
+        ok(&run(&cluster, "operator-1", line));
+    }
+    assert_eq!(cluster.decrypt(&sealed).status.code(), Some(3));
 }

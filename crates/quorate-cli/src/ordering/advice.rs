@@ -71,6 +71,9 @@ pub(crate) fn failure(error: OrderingError, operator: &Operator) -> Failure {
             "{error}:\n{}\nWrite the roster again to keep them, or say --void-late-orders",
             render::roster::late_orders(orders, cluster.roster()).join("\n")
         )),
+        OrderingError::Roster(RosterChangeError::UndoesWithdrawals(losses)) => {
+            roster::fork_losses(&losses, cluster.roster())
+        }
         error => error.into(),
     }
 }

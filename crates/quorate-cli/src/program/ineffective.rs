@@ -252,9 +252,15 @@ const OWN_RULES: &[Rule] = &[
     },
     Rule {
         commands: &["cluster resolve"],
-        options: &["roster_out", "yes"],
+        options: &["roster_out", "yes", "drop", "without_node"],
         applies: |line| !line.has("stays"),
         why: "without STAYS the two rosters are only shown",
+    },
+    Rule {
+        commands: &["cluster resolve"],
+        options: &["drop", "without_node"],
+        applies: |line| line.has("stays") && line.has("roster_out"),
+        why: "a file does not record it; give it to `cluster submit`",
     },
     Rule {
         commands: &["key schedule-rotation"],

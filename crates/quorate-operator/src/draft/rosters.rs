@@ -4,6 +4,7 @@ mod edit;
 mod error;
 mod fork;
 mod guard;
+mod losses;
 mod newcomer;
 mod pledge;
 pub(crate) mod seal;
@@ -12,6 +13,7 @@ pub use self::{
     edit::NextRoster,
     error::{KeyAtRisk, RosterChangeError},
     fork::RosterFork,
+    losses::{ForkConsent, ForkLosses},
     newcomer::NewOperator,
     seal::{SealState, hash_prefix},
 };

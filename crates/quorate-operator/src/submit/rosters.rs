@@ -57,7 +57,8 @@ impl Admin<'_> {
     ///
     /// # Errors
     /// [`RosterChangeError::LosesKeys`], [`RosterChangeError::LateOrders`],
-    /// [`RosterChangeError::Unproven`]; [`RosterChangeError::Call`] if signatures are missing.
+    /// [`RosterChangeError::UndoesWithdrawals`], [`RosterChangeError::Unproven`];
+    /// [`RosterChangeError::Call`] if signatures are missing.
     pub async fn submit_roster(
         &self,
         chain: &RosterChain,
@@ -103,6 +104,10 @@ impl Admin<'_> {
         chain: &[SignedRoster],
     ) -> Result<(SubmittedRoster, Option<RosterChangeError>), RosterChangeError> {
         let operator = self.operator;
+        // Checked at each delivery, since the discarded side takes orders until the fork has ended.
+        if ends_fork(chain) {
+            Box::pin(self.refuse_fork_losses(chain)).await?;
+        }
         Box::pin(operator.announce_rosters(chain)).await?;
         // The winning chain may contradict this home's own, so the fork is ended first.
         if ends_fork(chain) {

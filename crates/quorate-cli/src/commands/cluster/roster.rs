@@ -25,8 +25,8 @@ use clap::Args;
 use quorate_client::{
     Operator,
     admin::{
-        NextRoster, RosterConsent,
-        internal::{Known, findings},
+        ForkConsent, NextRoster, RosterConsent,
+        internal::{Known, findings, hash_prefix},
     },
     board::Papers,
 };
@@ -74,6 +74,28 @@ impl Losing {
     }
 }
 
+/// Consent to undo what the discarded side of a fork has withdrawn.
+#[derive(Debug, Default, Args)]
+pub(crate) struct Dropping {
+    /// For a roster that ends a fork: undo this withdrawal of the discarded side, named by the ID
+    /// that the refusal lists (repeat)
+    #[arg(long, value_name = "ID", value_parser = hash_prefix)]
+    pub(crate) drop: Vec<String>,
+    /// For a roster that ends a fork: continue although this node's orders cannot be read, and undo
+    /// any withdrawal that only it holds (repeat)
+    #[arg(long, value_name = "NODE")]
+    pub(crate) without_node: Vec<String>,
+}
+
+impl Dropping {
+    pub(crate) fn consent(&self) -> ForkConsent {
+        let mut consent = ForkConsent::default();
+        consent.dropped.clone_from(&self.drop);
+        consent.without_nodes.clone_from(&self.without_node);
+        consent
+    }
+}
+
 #[derive(Debug, Default, Args)]
 pub(crate) struct ClusterSign {
     /// The roster's file; changed in place
@@ -109,6 +131,8 @@ pub(crate) struct ClusterSubmit {
     /// Invalidate the orders that leaving operators have signed since the roster was written
     #[arg(long)]
     pub(crate) void_late_orders: bool,
+    #[command(flatten)]
+    pub(crate) dropping: Dropping,
 }
 
 /// Submits a signed roster to the cluster.
@@ -125,7 +149,9 @@ pub(crate) async fn submit(cx: &Context, args: &ClusterSubmit) -> Result<RosterR
     if ending.is_some() {
         caution(&operator, &papers).await;
     }
-    let taken = step::take(ordering(&operator).consent(consent), &papers, Step::Submit).await;
+    let dropping = args.dropping.consent();
+    let ordering = ordering(&operator).consent(consent).fork_consent(&dropping);
+    let taken = step::take(ordering, &papers, Step::Submit).await;
     RosterReport::submitted(known, ending, taken)
 }
 

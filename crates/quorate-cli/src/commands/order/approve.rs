@@ -3,7 +3,10 @@
 use super::pending::note_partial_view;
 use super::submit::{self, standing};
 use crate::{
-    commands::{cluster::roster::Losing, plan, review},
+    commands::{
+        cluster::roster::{Dropping, Losing},
+        plan, review,
+    },
     context::Context,
     error::Failure,
     io::output::{Report, joined},
@@ -33,6 +36,8 @@ pub(crate) struct OrderApprove {
     /// For a roster: invalidate the orders that leaving operators have signed since it was written
     #[arg(long)]
     pub(crate) void_late_orders: bool,
+    #[command(flatten)]
+    pub(crate) dropping: Dropping,
     /// For a plan: sign only if it leads to the state that this file asks for
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<std::path::PathBuf>,
@@ -51,7 +56,8 @@ pub(crate) async fn approve(cx: &Context, args: &OrderApprove) -> Result<Report,
     };
     let mut consent = args.losing.consent();
     consent.void_late_orders = args.void_late_orders;
-    let ordering = ordering(&operator).consent(consent).having_read(&board);
+    let dropping = args.dropping.consent();
+    let ordering = ordering(&operator).consent(consent).fork_consent(&dropping).having_read(&board);
     let ordering = observation.as_ref().map_or(ordering, |seen| ordering.observed(seen));
     let (review, mut lines) = read(ordering, &pending).await?;
     if !pending.is_signed() && pending.signers.contains(&operator.identity().public()) {

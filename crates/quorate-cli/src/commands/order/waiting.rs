@@ -2,6 +2,7 @@
 
 use super::history::wrong_id;
 use crate::{
+    commands::cluster::roster::Dropping,
     context::{Context, require_operator},
     error::{Failure, code},
     io::output::{Render, Report},
@@ -44,6 +45,8 @@ pub(crate) struct OrderResume {
     /// For a roster: invalidate what leaving operators have signed since it was written
     #[arg(long)]
     void_late_orders: bool,
+    #[command(flatten)]
+    dropping: Dropping,
 }
 
 pub(crate) async fn list(cx: &Context, args: &OrderWaiting) -> Result<List, Failure> {
@@ -72,7 +75,8 @@ async fn submit(
     let mut consent = RosterConsent::default();
     consent.accept_lost_keys = args.accept_lost_keys;
     consent.void_late_orders = args.void_late_orders;
-    let ordering = ordering(operator).consent(consent);
+    let dropping = args.dropping.consent();
+    let ordering = ordering(operator).consent(consent).fork_consent(&dropping);
     if matches!(papers, Papers::Roster(_)) {
         return super::submit::take(cx, ordering, &papers, Step::Submit).await;
     }

@@ -4,12 +4,13 @@ use super::acknowledged;
 use crate::{
     error::{Failure, code},
     io::output::count,
+    render,
 };
 use quorate_client::{
-    admin::{KeyAtRisk, RosterChangeError as Refusal},
+    admin::{ForkLosses, KeyAtRisk, RosterChangeError as Refusal},
     error_codes::{Diagnostic, NO_QUORUM},
 };
-use quorate_types::PartyName;
+use quorate_types::{PartyName, Roster};
 
 impl From<Refusal> for Failure {
     fn from(error: Refusal) -> Self {
@@ -31,7 +32,10 @@ impl From<Refusal> for Failure {
             Refusal::ShortKey(_) | Refusal::SealLost(_) | Refusal::LateOrdersUnknown(_) => {
                 code::NO_QUORUM
             }
-            Refusal::Stale | Refusal::NoVersionLeft | Refusal::LateOrders(_) => code::FAILED,
+            Refusal::Stale
+            | Refusal::NoVersionLeft
+            | Refusal::LateOrders(_)
+            | Refusal::UndoesWithdrawals(_) => code::FAILED,
             _ => code::USAGE,
         };
         Self::with_code(code, message)
@@ -80,6 +84,41 @@ pub(crate) fn message(error: &Refusal) -> String {
         ),
         _ => error.to_string(),
     }
+}
+
+/// Lists what the end of a fork would undo. Each order is shown whole, since nodes list it no longer
+/// when operators come to repeat it.
+pub(super) fn fork_losses(losses: &ForkLosses, roster: &Roster) -> Failure {
+    let mut lines =
+        vec!["nothing is submitted: what the discarded side has withdrawn would return".to_owned()];
+    for (hash, party) in &losses.removals {
+        lines.push(format!("{}  ROSTER that removes or replaces {party}", hash.short()));
+    }
+    for order in &losses.orders {
+        lines.push(format!(
+            "{}  {}",
+            order.hash().short(),
+            render::roster::headline(roster, order)
+        ));
+        lines.extend(render::order(order.order(), roster).0.into_iter().skip(1));
+    }
+    let drops: Vec<_> =
+        losses.hashes().iter().map(|hash| format!("--drop {}", hash.short())).collect();
+    if !drops.is_empty() {
+        lines.push(format!(
+            "Keep that side instead, or make each of these changes again on the side that stays. To \
+             end the fork without them, say {}",
+            drops.join(" ")
+        ));
+    }
+    for (node, why) in &losses.unread {
+        lines.push(format!(
+            "{node} may hold withdrawals of that side, and its orders cannot be read ({why}). Start \
+             it, or have an operator of its side submit; if it is gone, say --without-node {node}"
+        ));
+    }
+    let code = if drops.is_empty() { code::NO_QUORUM } else { code::FAILED };
+    Failure::with_code(code, lines.join("\n"))
 }
 
 fn lost_keys(keys: &[KeyAtRisk], reasons: &[String]) -> String {

@@ -1,5 +1,6 @@
 //! The errors of a change of roster.
 
+use super::ForkLosses;
 use quorate_sdk::Error;
 use quorate_types::{KeyName, KeyVersion, PartyName, VerifiedOrder};
 use std::fmt;
@@ -111,6 +112,9 @@ pub enum RosterChangeError {
          these cannot be looked for: {0}"
     )]
     LateOrdersUnknown(String),
+    /// The roster ends a fork, and what the discarded side has withdrawn would return.
+    #[error("nothing is submitted: the end of the fork would undo withdrawals: {0}")]
+    UndoesWithdrawals(Box<ForkLosses>),
     /// The roster is submitted, and too few nodes have signed that they follow it.
     #[error("roster version {version} is submitted, and its effect is not proven: {cause}")]
     #[non_exhaustive]

@@ -1,6 +1,6 @@
 //! `quorate cluster resolve`: ends a fork of rosters.
 
-use super::{Changing, report::RosterReport};
+use super::{Changing, Dropping, report::RosterReport};
 use crate::{
     commands::review::ask,
     context::Context,
@@ -28,12 +28,15 @@ pub(crate) struct ClusterResolve {
     pub(crate) stays: Option<String>,
     #[command(flatten)]
     pub(crate) how: Changing,
+    #[command(flatten)]
+    pub(crate) dropping: Dropping,
 }
 
 /// Shows both sides of a fork, or resolves it in favour of the side that `stays`.
 ///
 /// # Errors
-/// Fails if there is no such side, too few have signed, or nobody takes the roster.
+/// Fails if there is no such side, too few have signed, a withdrawal would be undone without
+/// consent, or nobody takes the roster.
 pub(crate) async fn run(cx: &Context, args: &ClusterResolve) -> Result<ResolveReport, Failure> {
     let operator = cx.operator()?;
     // Without a chosen side, only show the fork.
@@ -56,7 +59,9 @@ pub(crate) async fn run(cx: &Context, args: &ClusterResolve) -> Result<ResolveRe
             count(signed.needed, "operator", "operators")
         )));
     }
-    let taken = step::take(ordering(&operator).just_drafted(), &papers, Step::Submit).await;
+    let dropping = args.dropping.consent();
+    let ordering = ordering(&operator).just_drafted().fork_consent(&dropping);
+    let taken = step::take(ordering, &papers, Step::Submit).await;
     RosterReport::submitted(known, None, taken).map(ResolveReport::Submitted)
 }
 
