@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import os
 import shutil
 from pathlib import Path
@@ -218,6 +219,36 @@ def test_sender_checks_with_any_home_or_refuses(cluster: Cluster, key: AgeKey, t
     with pytest.raises(RuntimeError, match=r"exited with 3.*deletion"):
         cluster.client("key", "show", key.name, "--age")
     assert encrypt(QUORATE_AGE_OFFLINE="1")
+
+
+def renamed(recipient: str, name: str) -> str:
+    """Returns a short recipient with another key name, and with the Bech32 checksum of that."""
+    digits = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+    prefix, _, text = recipient.rpartition("1")
+    # The format, the fingerprint, the version and the public key come before the name.
+    bits = "".join(f"{digits.index(digit):05b}" for digit in text)[: 8 * (1 + 32 + 4 + 32)]
+    bits += "".join(f"{byte:08b}" for byte in name.encode())
+    words = [int(bits[at : at + 5].ljust(5, "0"), 2) for at in range(0, len(bits), 5)]
+    head, check = prefix.encode(), 1
+    for word in (*(byte >> 5 for byte in head), 0, *(byte & 31 for byte in head), *words, *bytes(6)):
+        top, check = check >> 25, (check & 0x1FFFFFF) << 5 ^ word
+        for at, term in enumerate((0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)):
+            check ^= term * (top >> at & 1)
+    words += [(check ^ 1) >> shift & 31 for shift in range(25, -1, -5)]
+    return prefix + "1" + "".join(digits[word] for word in words)
+
+
+def test_sender_with_a_home_refuses_a_lost_namesake(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:
+    assert renamed(key.recipient, key.name) == key.recipient
+    # That is what a sender has if a recovery has lost a key, and a new one has taken its name.
+    lost = renamed(AgeKey(cluster, tmp_path).recipient, key.name)
+    env = {"QUORATE_HOME": str(cluster.home)}
+    for circumstance in (contextlib.nullcontext(), cluster.coordinator_stopped()):
+        with circumstance:
+            assert run(program("age"), "-r", key.recipient, env=env).stdout
+            refused = run(program("age"), "-r", lost, env=env, code=1)
+        assert b"has another public key" in refused.stderr
+        assert b"QUORATE_AGE_OFFLINE" not in refused.stderr and not refused.stdout
 
 
 def test_sender_with_a_home_hints_at_a_rotation(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:

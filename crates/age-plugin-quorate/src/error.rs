@@ -28,6 +28,12 @@ pub enum Error {
     /// Nodes would refuse to decrypt a new file.
     #[error("key {0} is disabled or scheduled for deletion, as a whole or in this version")]
     Disabled(quorate_sdk::KeyName),
+    /// The recipient's name and version belong to another key, so no quorum could open the file.
+    #[error(
+        "version {1} of key {0} has another public key than this recipient, whose key a recovery \
+         may have lost: use `quorate key show {0} --age`"
+    )]
+    Replaced(quorate_sdk::KeyName, quorate_sdk::KeyVersion),
     /// The sender has a home, and cannot learn with it whether nodes would decrypt a new file.
     #[error(
         "cannot tell whether the key is still enabled: {0}; to encrypt without this check, set \

@@ -20,7 +20,7 @@ pub(crate) async fn checked_recipient(
     }
     match check_with_home(&recipient, age).await {
         Ok(hint) => Ok((recipient, hint)),
-        Err(error @ (Error::Disabled(_) | Error::NotHybrid(_))) => Err(error),
+        Err(error @ (Error::Disabled(_) | Error::NotHybrid(_) | Error::Replaced(..))) => Err(error),
         Err(error) => Err(Error::Unchecked(Box::new(error))),
     }
 }
@@ -53,22 +53,35 @@ async fn check_with_home(
 }
 
 /// Returns whether the home's knowledge of the key is recent enough to stand in for the cluster.
-/// Refuses a version that it has seen retired.
+/// Refuses a version that it has seen retired, or with another public key.
 fn is_vouched_for(client: &Client, key: &EncryptionKey) -> Result<bool, Error> {
     let name = key.name();
+    if let Some(pinned) = client.inner().pinned_key(name, key.version())? {
+        check_public_key(&pinned, key)?;
+    }
     client
         .refuse_seen_retirement(name, key.version())
         .map_err(|_| Error::Disabled(name.clone()))?;
     Ok(client.pinned_key(name.as_str())?.is_some_and(|known| known.check_knowledge().is_ok()))
 }
 
-/// Refuses a retired version, and a recipient that somebody has assembled from the point of a hybrid one.
+/// Refuses a retired or replaced version, and a recipient that somebody has assembled from the point of
+/// a hybrid one.
 async fn check_version(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
     let known = client.key_version(key.name().as_str(), key.version()).await?;
+    check_public_key(&known, key)?;
     if known.scheme().is_hybrid() && !key.is_hybrid() {
         return Err(Error::NotHybrid(key.name().clone()));
     }
     check_state(&known)
+}
+
+/// After a recovery, a new key can have the name and version of a lost one.
+fn check_public_key(known: &Key, key: &EncryptionKey) -> Result<(), Error> {
+    if known.public().public_key() != key.public_key() {
+        return Err(Error::Replaced(key.name().clone(), key.version()));
+    }
+    Ok(())
 }
 
 async fn rotation_hint(client: &Client, key: &EncryptionKey) -> Result<Option<String>, Error> {
