@@ -162,6 +162,25 @@ def test_paths_stay_apart_and_page(transit: Transit) -> None:
         assert transit.request("PUT", f"/paths/{path}", {"a": "b"}).status_code == 400
 
 
+def test_version_1_refuses_a_deletion_that_would_keep_the_secret(launch: Launcher, key: str) -> None:
+    transit = start_gateway(launch, "--store", launch.path / "store", "--create-store", "--kv-key", key)
+    deletions = (
+        ("DELETE", "/kv/metadata/team/a", None),
+        ("PUT", "/kv/delete/team/a", {"versions": [1]}),
+        ("POST", "/kv/destroy/team/a", {"versions": [1]}),
+    )
+    # The second time, a record lies at the path of the metadata too.
+    for path, body in (("data", {"data": {"a": "b"}}), ("metadata", {"max_versions": 3})):
+        assert transit.request("PUT", f"/kv/{path}/team/a", body).ok
+        for call in deletions:
+            refused = transit.request(*call)
+            assert refused.status_code == 400 and "DELETE to data/team/a" in refused.text, call
+    assert transit.request("LIST", "/kv").json()["data"]["keys"] == ["data/", "metadata/"]
+    for path in ("data", "metadata"):
+        assert transit.request("DELETE", f"/kv/{path}/team/a").status_code == 204
+        assert transit.request("GET", f"/kv/{path}/team/a").status_code == 404
+
+
 def test_kv_warns_until_it_has_version_2(launch: Launcher, key: str) -> None:
     store = ("--store", launch.path / "store", "--create-store", "--kv-key", key)
     transit, replica = start_gateway(launch, *store, MANAGER), start_gateway(launch, *store)
@@ -171,15 +190,13 @@ def test_kv_warns_until_it_has_version_2(launch: Launcher, key: str) -> None:
     for call in (
         ("PUT", "/kv/data/a", first),
         ("GET", "/kv/data/a"),
-        ("DELETE", "/kv/metadata/a"),
-        ("PUT", "/kv/destroy/a", {"versions": [1]}),
         ("PUT", "/kv/metadata/a", {"cas_required": True}),
     ):
         assert "shape of key/value version 2" in transit.request(*call).json()["warnings"][0]
     eventually(lambda: "shape of key/value version 2" in transit.server.log())
     # A program for version 1 may use these names too, and gets what it asks for.
     for call in (
-        *(("DELETE", f"/kv/{folder}/a") for folder in ("destroy", "metadata", "data", "metadata")),
+        *(("DELETE", f"/kv/{folder}/a") for folder in ("destroy", "data", "metadata", "metadata")),
         ("PUT", "/kv/data/b", {"data": {"a": "b"}}),
         ("PUT", "/kv/config", {"max_versions": 3}),
         ("PUT", "/kv/delete/c", {"versions": [1]}),

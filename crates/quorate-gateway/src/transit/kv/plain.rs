@@ -28,13 +28,14 @@ impl SecretRequest<'_> {
                 if !matches!(&self.body, Document::Object(members) if !members.is_empty()) {
                     return Err(Failure::invalid("missing data fields"));
                 }
+                let is_misdirected = self.is_misdirected(Some(&self.body));
+                let reply = self.acknowledgement(is_misdirected).await?;
                 // An existing secret can be replaced even when the store is full.
                 if store.get(&name).await?.is_none() {
                     self.secrets.make_room().await?;
                 }
                 let change = Change::put(name, self.seal(path, &self.body).await?);
-                let is_misdirected = self.is_misdirected(Some(&self.body));
-                (change, is_misdirected, self.acknowledgement(is_misdirected).await?)
+                (change, is_misdirected, reply)
             }
             verb @ (Verb::Read | Verb::Delete) => {
                 let name = self.name(path)?;
@@ -52,6 +53,7 @@ impl SecretRequest<'_> {
                 if verb == Verb::Read {
                     return Ok(self.warn_if(is_misdirected, Reply::secret(secret?)));
                 }
+                self.refuse_false_deletion(is_misdirected).await?;
                 (Change::remove(name), is_misdirected, Reply::no_content())
             }
         };
@@ -60,17 +62,38 @@ impl SecretRequest<'_> {
     }
 
     /// Returns the reply to a write or a deletion. Like Vault's, it is 204 without a body. Only where
-    /// that would be a false success, it is 200, and so has room for the warning.
+    /// settings go unheeded, it is 200, and so has room for the warning.
     async fn acknowledgement(&self, is_misdirected: bool) -> Result<Reply, Failure> {
+        self.refuse_false_deletion(is_misdirected).await?;
         let is_unheeded = match self.target.path.split_once('/').filter(|_| is_misdirected) {
             Some(("data", _)) => self.body.get("options").is_some_and(Document::is_object),
             // The request is about a secret that stays as it is.
-            Some((_, meant)) => {
-                self.secrets.store.get(&self.name(&format!("data/{meant}"))?).await?.is_some()
-            }
+            Some((_, meant)) => self.has_data(meant).await?,
             None => false,
         };
         Ok(if is_unheeded { Reply::data(Value::Null) } else { Reply::no_content() })
+    }
+
+    /// Refuses a deletion in the form of version 2, after which its secret could still be read.
+    async fn refuse_false_deletion(&self, is_misdirected: bool) -> Result<(), Failure> {
+        let route = self.target.path.split_once('/').filter(|_| is_misdirected);
+        let ((Verb::Delete, Some(("metadata", meant)))
+        | (Verb::Write, Some(("delete" | "destroy", meant)))) = (self.target.verb, route)
+        else {
+            return Ok(());
+        };
+        if self.has_data(meant).await? {
+            return Err(Failure::invalid(format!(
+                "nothing is deleted: the request has the shape of key/value version 2, but the \
+                 mount has version 1; send DELETE to data/{meant}, or enable a mount of version 2"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns whether there is a secret where a program for version 2 writes the one of this name.
+    async fn has_data(&self, name: &str) -> Result<bool, Failure> {
+        Ok(self.secrets.store.get(&self.name(&format!("data/{name}"))?).await?.is_some())
     }
 
     /// Returns whether the request has the shape of version 2. A folder may be named like one of its
