@@ -23,8 +23,16 @@ use std::{
     error::Error,
     io::ErrorKind,
     net::{Ipv4Addr, SocketAddr},
-    path::Path,
+    path::{Path, PathBuf},
 };
+
+/// The usage error of an address that an existing home would not take.
+#[derive(Debug, thiserror::Error)]
+#[error("--listen has no effect: {} exists, and listens on {kept}", .home.display())]
+pub struct ListenWithoutEffect {
+    home: PathBuf,
+    kept: SocketAddr,
+}
 
 /// Creates the home unless an interrupted run has done so, and gives it the cluster's roster.
 ///
@@ -49,8 +57,7 @@ pub async fn join(
         return Err(format!("{} is the home of another coordinator", home.display()).into());
     }
     if listen.is_some_and(|listen| listen != config.listen) {
-        let (home, kept) = (home.display(), config.listen);
-        return Err(format!("--listen has no effect: {home} exists, and listens on {kept}").into());
+        return Err(ListenWithoutEffect { home: home.to_owned(), kept: config.listen }.into());
     }
     let enrolment = Enrolment::open(&invitation, home, config.roster.clone())?;
     let (mut relay, mut entrance) = (None, invitation.clone());

@@ -11,6 +11,7 @@ use quorate_coordinator::{
     founding,
     healthcheck::probe,
     init::{Init, card_text, init},
+    join::ListenWithoutEffect,
     server::{BACKUP_DIR_VARIABLE, BACKUP_FOLDER, read_key},
     timing,
 };
@@ -212,9 +213,12 @@ fn join(args: &JoinArgs) -> CommandResult {
     let invitation = Invitation::from_text(&args.invitation, quorate_rpc::room::now());
     let invitation = invitation.map_err(|why| (CONFIG, why))?;
     let runtime = start_threads()?;
-    runtime
-        .block_on(quorate_coordinator::join::join(&args.home, invitation, args.listen))
-        .map_err(failed)
+    runtime.block_on(quorate_coordinator::join::join(&args.home, invitation, args.listen)).map_err(
+        |error| {
+            let code = if error.is::<ListenWithoutEffect>() { USAGE } else { FAILED };
+            (code, error.to_string())
+        },
+    )
 }
 
 fn make_home(args: InitArgs) -> CommandResult {

@@ -4,6 +4,7 @@ use super::{
     dialogue::own_code,
     team::{FOUND, GUESTS, NODES, RELAY, Team},
 };
+use quorate_tests::reserved_address;
 use std::fs;
 
 const PAGE: &str = "CUSTODIAN'S SEED";
@@ -62,6 +63,16 @@ fn everybody_stops_and_repeats_a_founding() {
     team.until_shown(RELAY, "belongs to another cluster");
     team.until_shown(NODES[0], "belongs to another cluster");
     team.ends("bob", 2, "has a cluster already");
+}
+
+#[test]
+#[ignore = "ci"]
+fn repeated_join_takes_no_other_address() {
+    let mut team = Team::new();
+    team.invite(FOUND);
+    let invitation = team.invitation(RELAY);
+    team.join_with(RELAY, &format!("{invitation} --listen {}", reserved_address()));
+    team.ends(RELAY, 64, "--listen has no effect");
 }
 
 #[test]
