@@ -32,7 +32,7 @@ codes! {
         STATED_KEY_LOST "stated_key_lost" Warning Lasting
             "{key} was lost in a recovery, and is not created anew"
             => Manual("recover it, take it out of the file, or `quorate key create {key} \
-                --reuse-lost-name`");
+                --purpose PURPOSE --client NAME --reuse-lost-name`");
         STATED_KEY_DISABLED "stated_key_disabled" Warning Lasting "{key} is disabled"
             => Manual("state disabled = true, or disabled = false to enable it");
         COMMITTEE_DIFFERS "committee_differs" Warning Lasting

@@ -108,6 +108,8 @@ fn assert_names_are_reserved(cluster: &Cluster) {
         let applied = quorate(cluster, home, &format!("apply {desired} --yes"));
         let printed = stderr(&applied) + &String::from_utf8_lossy(&applied.stdout);
         assert_has(&printed, "payroll was lost in a recovery");
+        // The key `reused` is created with a command of this form.
+        assert_has(&printed, "create payroll --purpose PURPOSE --client NAME --reuse-lost-name");
     }
     assert!(!ok(&quorate(cluster, ALICE, "key list")).contains("payroll"));
 }
