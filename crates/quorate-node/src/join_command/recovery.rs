@@ -95,7 +95,7 @@ async fn deal(
     room.wait(&is_signed, |_| Some(())).await.map_err(failed)?;
     let _ = fs::remove_dir_all(&files);
     room.save_files(&files).map_err(failed)?;
-    let dealing = Dealing::open(&files, &new, &from, now(), warn).map_err(failure)?;
+    let dealing = Dealing::open(&files, &new, &from, now(), warn).map_err(failure)?.replacing(home);
     print_stakes(&dealing);
     let hash = dealing.recovery().decree().hash();
     let question = "The 16 digits of the recovery, as an operator reads them to you";
@@ -176,8 +176,7 @@ fn switch(home: &Path) -> io::Result<()> {
             move_all(home, &old, stays)?;
             println!("Keep {} until all keys are back, and then erase it.", old.display());
         }
-        // Its own file is newer than the freezes that any snapshot has brought.
-        move_all(&new, home, |name| name == DEALT || name == "frozen" && home.join(name).exists())?;
+        move_all(&new, home, |name| name == DEALT)?;
     }
     fs::remove_dir_all(new)
 }

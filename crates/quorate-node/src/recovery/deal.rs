@@ -10,7 +10,7 @@ use crate::setup::{
     kek::{self, Membership},
     own_freezes, receiving, restrictions,
 };
-use quorate_board::{lasting::Lasting, owner};
+use quorate_board::{freeze::OwnFreeze, lasting::Lasting, owner};
 use quorate_host::tree;
 use quorate_recovery::{
     Choices, Consent, ConsentError, Remains, Signatures, SignedBerth, SignedInventory, epoch_id,
@@ -32,6 +32,8 @@ const MAX_VOLUME: u64 = 8 << 30;
 pub struct Dealing {
     dir: PathBuf,
     home: PathBuf,
+    /// The home that the new one will replace, and whose file of freezes it will go on with.
+    replaced: Option<PathBuf>,
     /// The lasting postings in the plan.
     postings: Vec<Lasting>,
     consent: Consent,
@@ -114,7 +116,26 @@ impl Dealing {
             consent.cluster().entry_of(disk.author()).is_some_and(|old| old.index == node.index)
         });
         let (dir, home, postings) = (dir.to_owned(), home.to_owned(), files.all().collect());
-        Ok(Self { dir, home, postings, consent, node, roster_file, old, expects_disk })
+        Ok(Self {
+            dir,
+            home,
+            replaced: None,
+            postings,
+            consent,
+            node,
+            roster_file,
+            old,
+            expects_disk,
+        })
+    }
+
+    /// States that the new home will move into `home`, where the administrator's freezes stay.
+    ///
+    /// Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replacing(self, home: &Path) -> Self {
+        Self { replaced: Some(home.to_owned()), ..self }
     }
 
     /// Returns the recovery, which says what is at stake.
@@ -184,22 +205,47 @@ impl Dealing {
 
     /// Gives the new home the freezes of the old homes' administrator, and returns a line about each.
     fn keep_freezes(&self, now: Millis) -> Result<Vec<String>, HomeError> {
-        let (mut freezes, mut lines) = (own_freezes::read(&self.home), Vec::new());
-        freezes.retain(|freeze| freeze.acts(now));
-        for freeze in self.old.iter().flat_map(|old| own_freezes::read(&old.path)) {
-            if freeze.acts(now) && freezes.iter().all(|kept| kept.target != freeze.target) {
-                lines.push(format!(
-                    "{} has frozen {} ({}), which goes on at the new node until quorate-node thaw",
-                    freeze.by.as_str(),
-                    freeze.target,
-                    freeze.reason.as_str()
-                ));
-                freezes.push(freeze);
+        let home = self.replaced.as_ref().unwrap_or(&self.home);
+        let acting = |home: &Path| {
+            let mut freezes = own_freezes::read(home);
+            freezes.retain(|freeze| freeze.acts(now));
+            freezes
+        };
+        let line = |freeze: &OwnFreeze, fate: &str| {
+            let (by, reason) = (freeze.by.as_str(), freeze.reason.as_str());
+            format!("{by} has frozen {} ({reason}), {fate}", freeze.target)
+        };
+        let (mut freezes, mut left_out) = (acting(home), Vec::new());
+        let present = freezes.len();
+        let own = self.old.iter().find(|old| old.path == *home);
+        for old in &self.old {
+            // A thaw leaves no trace, so only a newer disk can add to the file of the home itself.
+            let is_outdated = own.is_some_and(|own| old.progress() <= own.progress());
+            for freeze in acting(&old.path) {
+                if freezes.iter().any(|kept| kept.target == freeze.target) {
+                    continue;
+                }
+                if is_outdated {
+                    left_out.push((freeze, old.path.display()));
+                } else {
+                    freezes.push(freeze);
+                }
             }
         }
-        if !lines.is_empty() {
-            own_freezes::write(&self.home, &freezes).map_err(|error| HomeError::Io {
-                path: self.home.clone(),
+        left_out.retain(|(freeze, _)| freezes.iter().all(|kept| kept.target != freeze.target));
+        let goes_on = "which goes on at the new node until quorate-node thaw";
+        let mut lines: Vec<_> = freezes.iter().map(|freeze| line(freeze, goes_on)).collect();
+        lines.extend(left_out.iter().map(|(freeze, disk)| {
+            line(
+                freeze,
+                &format!(
+                    "but only in {disk}, which is not newer than this home, so that has ended"
+                ),
+            )
+        }));
+        if freezes.len() > present {
+            own_freezes::write(home, &freezes).map_err(|error| HomeError::Io {
+                path: home.clone(),
                 action: "keep the freezes in",
                 error: std::io::Error::other(error),
             })?;

@@ -112,6 +112,12 @@ impl OldHome {
         disk::shares(&self.store, &self.identity)
     }
 
+    /// Returns a value that is greater for a later copy of a node. A successor begins a new log, but
+    /// under a later roster.
+    pub(super) fn progress(&self) -> (usize, u64) {
+        (self.cluster.chain().len(), self.store.audit_head().0)
+    }
+
     pub(super) fn summary(&self, shares: usize) -> DiskSummary {
         let (log_length, _) = self.store.audit_head();
         DiskSummary { home: self.path.clone(), node: self.entry.clone(), shares, log_length }

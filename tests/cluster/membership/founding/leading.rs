@@ -10,6 +10,8 @@ use quorate_tests::binary;
 use std::{fs, process::Command};
 
 const QUESTION: &str = "Sign this recovery? [y/N] ";
+/// A further old home of a node, which its administrator passes to `join`.
+const DISK: &str = "disk";
 const WAITING: &str = "waiting for the other operators' signatures";
 
 #[test]
@@ -115,6 +117,42 @@ fn join_neither_harms_nor_overlooks_a_damaged_home() {
 
 #[test]
 #[ignore = "long"]
+fn join_keeps_freezes_and_revives_none() {
+    let copy = |team: &Team, node, name| {
+        let mut command = Command::new("cp");
+        command.args(["-a", "home", name]).current_dir(team.file(node, ""));
+        assert!(command.status().unwrap().success());
+    };
+    let mut team = cluster_with_key();
+    team.services.remove("node-2");
+    copy(&team, "node-2", "snapshot");
+    team.serve(&["node-2"]);
+    team.await_nodes();
+    approve(&team, "key rotate k --yes", 0);
+    team.services.retain(|server, _| *server == RELAY);
+
+    // Node 1 was thawed after a snapshot. Node 2 is restored from one, and its newer disk is left.
+    copy(&team, "node-1", DISK);
+    for (from, to) in [("home", DISK), ("snapshot", "home")] {
+        fs::rename(team.file("node-2", from), team.file("node-2", to)).unwrap();
+    }
+    for (node, home, key) in
+        [("node-1", DISK, "thawed"), ("node-2", "home", "older"), ("node-2", DISK, "newer")]
+    {
+        let freeze =
+            format!("[[freeze]]\nkey = '{key}'\nby = 'ada'\nreason = 'audit'\nsince = 1\n");
+        fs::write(team.file(node, home).join("frozen"), freeze).unwrap();
+    }
+    recover(&mut team, "", "");
+    assert!(!team.file("node-1", "home/frozen").exists(), "{}", team.screens["node-1"]);
+    assert_has(&team.screens["node-1"], "so that has ended");
+    let frozen = fs::read_to_string(team.file("node-2", "home/frozen")).unwrap();
+    assert!(frozen.contains("older") && frozen.contains("newer"), "{frozen}");
+    assert_eq!(team.screens["node-2"].matches("goes on at the new node").count(), 2);
+}
+
+#[test]
+#[ignore = "long"]
 fn overtaken_roster_is_not_offered_again() {
     let mut team = cluster_with_key();
     approve(&team, "cooling-off set 1s", 0);
@@ -175,7 +213,13 @@ fn recover(team: &mut Team, options: &str, consent: &str) {
     team.start("alice", &format!("recovery lead --yes {options} {consent}"));
     let invitation = team.invitation("bob");
     team.join_with("bob", &format!("{invitation} {consent}"));
-    team.join_all(&NODES);
+    for node in NODES {
+        let mut arguments = team.invitation(node);
+        if team.file(node, DISK).exists() {
+            arguments += &format!(" --from {DISK}");
+        }
+        team.join_with(node, &arguments);
+    }
     for node in NODES {
         team.ends(node, 0, "");
         team.serve(&[node]);
