@@ -265,6 +265,13 @@ fn check_fails_on_access_that_the_file_omits() {
     assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 6);
     assert!(!exported.contains("\"off\""), "nobody has decided that: {exported}");
 
+    // The plan takes effect, and the client still has the key that the file omits.
+    write(cluster, &format!("{shortened}[groups.staff]\nmembers = [\"client\"]\n"));
+    let applied = run(cluster, "operator-1", "apply FILE --yes");
+    assert_exit(&applied, 9);
+    assert!(stderr(&applied).contains("marks BY HAND or UNLISTED"), "{}", stderr(&applied));
+    eventually("the plan is done", || attempt(cluster, "plan FILE")["changes"] == json!([]));
+
     let unstated = shortened.replace("authoritative = true", "");
     write(cluster, &unstated);
     let checked = run(cluster, "operator-1", "plan FILE --check");

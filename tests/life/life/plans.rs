@@ -253,7 +253,11 @@ impl Life {
             &mut command,
         );
         self.world.stop_server(&home);
-        self.world.finish(command).exits(&[0, FAILED, UNPROVEN, DRIFT, WAITS])?;
+        let ran = self.world.finish(command);
+        // No plan removes what an authoritative file omits.
+        if !(ran.is_open() && self.model.file().is_authoritative) {
+            ran.exits(&[0, FAILED, UNPROVEN, DRIFT, WAITS])?;
+        }
         self.eventually(|life| life.check_interim(plan))?;
         self.world.start_server(&home);
         self.wait_for_nodes()?;

@@ -21,6 +21,8 @@ pub(crate) struct NotInEffect {
     failure: Failure,
     /// The order's ID, if it is in the inbox.
     proposal: Option<String>,
+    /// The failure of an earlier step, if this order only waits or lacks signatures.
+    earlier: Option<Failure>,
 }
 
 /// Runs a command, and returns what it has left without effect.
@@ -32,7 +34,7 @@ pub(crate) async fn watch<F: Future>(
 
 /// Notes an order that is not in effect, with the exit code that the command will end with.
 pub(crate) fn note(code: u8, reason: &str) {
-    keep(NotInEffect { failure: Failure::with_code(code, reason), proposal: None });
+    keep(Failure::with_code(code, reason), None);
 }
 
 /// Notes papers that are only in the inbox under this ID, or else only in a file.
@@ -46,7 +48,7 @@ pub(crate) fn note_unsubmitted(papers: &Papers, proposal: Option<String>) {
         _ if may_restrict(papers) => with_freeze("order", next, papers.stopgap()),
         _ => format!("this order is not in effect yet: enough operators must first {next}"),
     };
-    keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });
+    keep(Failure::with_code(code::PENDING, text), proposal);
 }
 
 fn may_restrict(papers: &Papers) -> bool {
@@ -85,9 +87,29 @@ fn with_freeze(noun: &str, next: &str, stopgap: Option<FreezeTarget>) -> String 
     )
 }
 
-fn keep(noted: NotInEffect) {
+fn keep(failure: Failure, proposal: Option<String>) {
     // The console and the released functions have no exit code to decide.
-    let _ = NOTED.try_with(|last| last.replace(Some(noted)));
+    let _ = NOTED.try_with(|last| {
+        let earlier = last.take().and_then(NotInEffect::into_failed_step);
+        last.replace(Some(NotInEffect { failure, proposal, earlier }))
+    });
+}
+
+/// Returns the failure with which a command ends that has noted something, and then fails.
+pub(crate) fn outcome(noted: Option<NotInEffect>, failure: Failure) -> Failure {
+    outrank(noted.and_then(NotInEffect::into_failed_step), failure)
+}
+
+/// Scripts accept that an order is under way, so that must not hide a step that has failed.
+fn outrank(earlier: Option<Failure>, last: Failure) -> Failure {
+    match earlier {
+        Some(failed) if is_under_way(&last) => failed.reworded(|why| format!("{why}\n{last}")),
+        _ => last,
+    }
+}
+
+fn is_under_way(failure: &Failure) -> bool {
+    matches!(failure.code, code::WAITING | code::PENDING)
 }
 
 impl NotInEffect {
@@ -104,7 +126,11 @@ impl NotInEffect {
 
     /// Returns the failure of a command that has otherwise succeeded.
     pub(crate) fn into_failure(self) -> Failure {
-        self.failure
+        outrank(self.earlier, self.failure)
+    }
+
+    fn into_failed_step(self) -> Option<Failure> {
+        if is_under_way(&self.failure) { self.earlier } else { Some(self.failure) }
     }
 }
 

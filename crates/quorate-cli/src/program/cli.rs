@@ -73,13 +73,19 @@ impl Cli {
     /// Runs the command, and prints its report.
     pub(crate) async fn run(&self) -> Result<(), Failure> {
         let (report, noted) = effect::watch(|| self.command.start(&self.context)).await;
-        // Demonstrations and servers report nothing, and the orders that they give decide no exit code.
-        let Some(mut report) = report? else { return Ok(()) };
+        let mut report = match report {
+            Ok(Some(report)) => report,
+            // Demonstrations and servers report nothing, and the orders that they give decide no exit code.
+            Ok(None) => return Ok(()),
+            Err(failure) => return Err(effect::outcome(noted, failure)),
+        };
         noted.iter().for_each(|noted| noted.name_in(&mut report));
         report.print(self.context.output).map_err(|e| Failure::io("stdout", &e))?;
         // After printing, so that `--check` shows its findings before it sets the exit code.
-        report.ends.map_or(Ok(()), Err)?;
-        noted.map_or(Ok(()), |noted| Err(noted.into_failure()))
+        match report.ends {
+            Some(failure) => Err(effect::outcome(noted, failure)),
+            None => noted.map_or(Ok(()), |noted| Err(noted.into_failure())),
+        }
     }
 }
 

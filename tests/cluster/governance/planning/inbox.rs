@@ -37,6 +37,31 @@ fn apply_vetoes_after_signing_and_in_an_outage() {
 }
 
 #[test]
+#[ignore = "ci"]
+fn incomplete_veto_outranks_a_proposal_and_a_wait() {
+    let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();
+    let rest = "[defaults]\npurpose = \"decrypt\"\nthreshold = 2\n[rules]\n\
+        cooling_off = \"2d\"\n[keys.k]\n[keys.other]\n";
+    let text = clients(cluster, &["a"]) + rest;
+    ok(&apply(cluster, &text));
+    write(cluster, &(text + "clients = [\"a\"]\n"));
+    cluster.kill(3);
+    // The first run proposes the plan, and the second begins its wait. Neither veto reaches node 3.
+    for (home, plan) in [("operator-1", "until enough operators"), ("operator-2", "all that waits")]
+    {
+        waiting_grant(cluster);
+        let applied = run(cluster, home, "apply FILE --yes");
+        assert_exit(&applied, 4);
+        let told = stderr(&applied);
+        let (_, last) = told.rsplit_once("a veto or rejection is incomplete").expect(&told);
+        assert!(last.contains(plan), "{told}");
+        eventually("the grant is vetoed", || {
+            attempt(cluster, "plan FILE")["unwanted"] == json!([])
+        });
+    }
+}
+
+#[test]
 #[ignore = "long"]
 fn stale_plan_is_named_and_finished_one_closed() {
     let cluster = &mut Cluster::of(3).threshold(2).operators(3).start();

@@ -86,8 +86,9 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
     }
     let report = if has_changes {
         // Noted first, so that a missing signature or a wait takes its place.
-        if comparison.drift().is_some_and(|drift| drift.by_hand > 0) {
-            effect::note(code::PENDING, "the plan leaves the differences that it marks BY HAND");
+        if comparison.drift().is_some_and(|drift| drift.by_hand + drift.unlisted > 0) {
+            let text = "the plan leaves the differences that it marks BY HAND or UNLISTED";
+            effect::note(code::PENDING, text);
         }
         let mut result = Box::pin(run.approve_or_propose()).await;
         let is_signed = result.as_ref().err().is_none_or(|failure| failure.code == code::WAITING);
