@@ -215,6 +215,11 @@ if "$bin/quorate-gateway" workspace --help >/dev/null 2>&1; then
   post sys/mounts/secret '{"type": "kv", "options": {"version": "2"}}'
   post secret/data/db '{"data": {"password": "first"}}'
   post secret/data/db '{"data": {"password": "second"}}'
+  for token in issued revoked; do
+    post auth/token/create '{"ttl": "48h"}'
+    grep -o '"client_token":"[^"]*' log | tail -n 1 | cut -d '"' -f 4 >made/$token.token
+  done
+  post auth/token/revoke "{\"token\": \"$(cat made/revoked.token)\"}"
   stop gateway
   "$bin/quorate-gateway" store copy made/store --to made/copy.store --store-key vault --home c/client >>log 2>&1
 
@@ -290,6 +295,8 @@ if has_renewals; then operator cluster owner --own 1,2; operator cluster owner; 
 # One node is away from here on, and is behind when its store is opened again.
 stop node-4
 operator key disable closed
+# From 0.2.0 on, this refusal leaves the key's state in the sender's home.
+client encrypt --key closed </dev/null >/dev/null 2>>log || [ $? = 3 ]
 if [ "$2" = 0.1.0 ]; then operator client revoke gone; else operator client revoke gone --yes; fi
 operator share refresh files --allow-absent 1
 encrypt files files-v2-moved

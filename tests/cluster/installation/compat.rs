@@ -36,6 +36,8 @@ const WITH_PLANS: &str = "0aeb894";
 const WITH_ROLLBACKS: &str = "8e029a8";
 /// The release 0.1.4, with pages of records, declarations, and allowances for one ceremony.
 const WITH_PAGES: &str = "6afe244";
+/// An early build of 0.2.0, the first whose tokens name their store, and whose homes keep confirmed states.
+const WITH_KEY_STATES: &str = "0.2.0";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -456,7 +458,19 @@ fn stored_pages_and_declarations_hold() {
     let plaintexts: Vec<_> = page.iter().map(|line| line["plaintext"].as_str()).collect();
     assert_eq!(plaintexts, [Some("cm93IDE="), Some("cm93IDI=")]);
     assert_has(&text(cluster.operator(&["who-owns", "files"])), "Tagus Hosting");
-    secret_has_both_versions(&cluster, "store");
+    tokens_are_as_they_were(&cluster);
+}
+
+#[test]
+fn stored_tokens_and_key_states_hold() {
+    let mut cluster = Cluster::of(4).open_pack(WITH_KEY_STATES, DAY / 2);
+    opens(&cluster, "files-v2-moved");
+    tokens_are_as_they_were(&cluster);
+
+    // The home knows without the cluster that the key is disabled.
+    cluster.stop_coordinator();
+    let refused = cluster.client(&["encrypt", "--key", "closed"], b"new");
+    assert_eq!(refused.status.code(), Some(3), "{}", stderr(&refused));
 }
 
 #[test]
@@ -492,22 +506,46 @@ impl Drop for Server {
     }
 }
 
-fn secret_has_both_versions(cluster: &Cluster, store: &str) {
-    let address = reserved_address().to_string();
-    let mut transit = gateway(cluster, &["transit", "--listen", &address, "--store", store]);
-    transit.args(["--token-file", "token", "--kv-key", "vault"]).stderr(Stdio::null());
-    let _server = Server(transit.spawn().expect("the gateway starts"));
-    eventually("the gateway listens", || TcpStream::connect(&address).is_ok());
-    let token = String::from_utf8(made(cluster, "token")).expect("text");
-    for (version, value) in [(1, "first"), (2, "second")] {
-        let (mut stream, mut response) =
-            (TcpStream::connect(&address).expect("it listens"), String::new());
-        let request = format!("GET /v1/secret/data/db?version={version} HTTP/1.0");
-        write!(stream, "{request}\r\nHost: {address}\r\nX-Vault-Token: {}\r\n\r\n", token.trim())
-            .expect("a request");
-        stream.read_to_string(&mut response).expect("a response");
-        assert_has(&response, &format!(r#""password":"{value}""#));
+/// A Transit gateway on a store of the pack.
+struct Transit {
+    address: String,
+    _server: Server,
+}
+
+impl Transit {
+    fn start(cluster: &Cluster, store: &str) -> Self {
+        let address = reserved_address().to_string();
+        let mut transit = gateway(cluster, &["transit", "--listen", &address, "--store", store]);
+        transit.args(["--token-file", "token", "--kv-key", "vault"]).stderr(Stdio::null());
+        let server = Server(transit.spawn().expect("the gateway starts"));
+        eventually("the gateway listens", || TcpStream::connect(&address).is_ok());
+        Self { address, _server: server }
     }
+
+    /// Returns the whole response to a request for a version of the secret.
+    fn read_secret(&self, token: &[u8], version: u32) -> String {
+        let (address, token) = (&self.address, std::str::from_utf8(token).expect("text").trim());
+        let mut stream = TcpStream::connect(address).expect("it listens");
+        let request = format!("GET /v1/secret/data/db?version={version} HTTP/1.0");
+        write!(stream, "{request}\r\nHost: {address}\r\nX-Vault-Token: {token}\r\n\r\n")
+            .expect("a request");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).expect("a response");
+        response
+    }
+}
+
+fn secret_has_both_versions(cluster: &Cluster, store: &str) {
+    let (transit, token) = (Transit::start(cluster, store), made(cluster, "token"));
+    for (version, value) in [(1, "first"), (2, "second")] {
+        assert_has(&transit.read_secret(&token, version), &format!(r#""password":"{value}""#));
+    }
+}
+
+fn tokens_are_as_they_were(cluster: &Cluster) {
+    let transit = Transit::start(cluster, "store");
+    assert_has(&transit.read_secret(&made(cluster, "issued.token"), 1), r#""password":"first""#);
+    assert_has(&transit.read_secret(&made(cluster, "revoked.token"), 1), "403 Forbidden");
 }
 
 #[test]
