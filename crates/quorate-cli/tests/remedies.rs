@@ -58,6 +58,7 @@ fn value(argument: &Argument) -> String {
     match (argument, argument.as_str()) {
         (Argument::Literal(word), _) => word.clone(),
         (_, "NAME=KEY") => format!("ada={}", IdentityKey::from_seed(&[1; 32]).public()),
+        (_, "PURPOSE") => "wrap".into(),
         (_, "DURATION" | "EVERY") => "30d".into(),
         (_, "K" | "N" | "NODE" | "NODES") => "2".into(),
         (_, other) => other.to_lowercase(),

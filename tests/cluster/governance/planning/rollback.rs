@@ -39,7 +39,9 @@ fn typo_is_repaired_by_one_apply_from_each_operator() {
 
     write(cluster, &right);
     assert!(ok(&run(cluster, "operator-1", "plan FILE")).contains("ROLLBACK grants of key ids"));
-    let approved = apply(cluster, &right);
+    // The plan vetoes the mistyped order, and that veto misses node 4.
+    assert_exit(&run(cluster, "operator-1", "apply FILE --yes"), 4);
+    let approved = run(cluster, "operator-2", "apply FILE --yes");
     assert_exit(&approved, 8);
     assert!(stderr(&approved).contains("QUICK ROLLBACK"), "{}", stderr(&approved));
     let last_line = stderr(&approved).lines().last().unwrap().to_owned();

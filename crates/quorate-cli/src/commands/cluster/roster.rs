@@ -83,7 +83,8 @@ pub(crate) struct Dropping {
     pub(crate) drop: Vec<String>,
     /// For a roster that ends a fork: continue although this node's orders cannot be read, and undo
     /// any withdrawal that only it holds (repeat)
-    #[arg(long, value_name = "NODE")]
+    // The value is no `NODE`, since this home's roster may lack a node of the discarded side.
+    #[arg(long, value_name = "NAME")]
     pub(crate) without_node: Vec<String>,
 }
 
