@@ -566,11 +566,14 @@ def test_a_sealed_identity_opens_with_its_passphrase(cluster: RealCluster, tmp_p
         stranger.encrypt("demo", b"x")
     (tmp_path / "home/pins").mkdir(exist_ok=True)
     with Client.open(cluster.home) as known:
-        known.key("demo")
+        ciphertext = known.encrypt("demo", b"x")
     shutil.copy(cluster.home / "pins/demo@1", tmp_path / "home/pins")
     stranger = Client.open(tmp_path / "home", passphrase=b"correct horse")
-    with pytest.raises(RefusedError, match="not known or was revoked"), stranger:
-        stranger.decrypt(stranger.encrypt("demo", b"x"))
+    with stranger:
+        with pytest.raises(RefusedError, match="not known or was revoked"):
+            stranger.decrypt(ciphertext)
+        with pytest.raises(PartyError, match="does not tell this client whether key demo is disabled"):
+            stranger.encrypt("demo", b"x")
 
 
 def test_the_rust_client_believes_the_vectors(tmp_path: Path) -> None:

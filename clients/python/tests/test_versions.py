@@ -33,7 +33,7 @@ class Earlier:
 @pytest.fixture(scope="module")
 def earlier(cluster: RealCluster) -> Earlier:
     for name, purpose in KEYS.items():
-        cluster.operator("key", "create", name, f"--purpose={purpose}", "--client=client")
+        cluster.operator("key", "create", name, f"--purpose={purpose}", "--threshold=3", "--client=client")
     cluster.operator("key", "describe", "old-ids", "--alias=current-ids")
     with Client.open(cluster.home) as client:
         results = Earlier(

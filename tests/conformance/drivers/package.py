@@ -34,7 +34,7 @@ def answer(client: Client, request: Message) -> Message:
             client.verify(key, data, b64decode(request["signature"]), version=version)
             return {}
         case "derive":
-            return reply(client.derive(key, data, context, version=version))
+            return reply(client.derive(key, data, context, version=request["version"]))
         case "decrypt_each":
             page = [(b64decode(item["data"]), item["context"], item.get("key")) for item in request["items"]]
             return {"items": [reply(result) for result in client.decrypt_each(page)]}
